@@ -60,19 +60,41 @@ export class BatchWriter {
 }
 
 /**
- * The single entries that an entry stands for: itself, or one for each command of a batch. Their data shares its memory.
- * A length that leads beyond the data gives a command without any, which does nothing, on every node alike.
+ * Goes through the commands of an entry, batch or not, and says where each lies in its data. A length that leads beyond
+ * the data gives a command without any bytes, which does nothing, on every node alike.
  */
+export class BatchCursor {
+  /** Where the present command begins. */
+  start = 0;
+  /** Where it ends (exclusive). */
+  end = 0;
+  readonly #data: Uint8Array;
+  readonly #isBatch: boolean;
+
+  /** Stands before the first command. */
+  constructor({ count, data }: Pick<Entry, "count" | "data">) {
+    this.#data = data;
+    this.#isBatch = count !== undefined;
+  }
+
+  /** Goes to the next command. */
+  advance(): void {
+    const { length } = this.#data;
+    this.start = this.#isBatch ? Math.min(this.end + LENGTH_BYTES, length) : 0;
+    this.end = this.#isBatch ? Math.min(this.start + wordAt(this.#data, this.end), length) : length;
+  }
+}
+
+/** The single entries that an entry stands for: itself, or one for each command of a batch. Their data shares its memory. */
 export function singlesOf(entry: Entry): readonly Entry[] {
   const { count, headers } = entry;
   if (count === undefined) return [entry];
   const { index, term, kind, data } = entry;
   const singles: Entry[] = [];
-  let end = 0;
+  const cursor = new BatchCursor(entry);
   for (let place = 0; place < count; place++) {
-    const start = Math.min(end + LENGTH_BYTES, data.length);
-    end = Math.min(start + wordAt(data, end), data.length);
-    const single = { index: index + place, term, kind, data: data.subarray(start, end) };
+    cursor.advance();
+    const single = { index: index + place, term, kind, data: data.subarray(cursor.start, cursor.end) };
     // What the headers tell was so when the batch was made: before its first command.
     singles.push(place === 0 && headers !== undefined ? { ...single, headers } : single);
   }

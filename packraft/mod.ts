@@ -23,7 +23,7 @@
  *
  * @module
  */
-export { allSinglesOf, BatchWriter, singlesOf } from "./batches.ts";
+export { allSinglesOf, BatchCursor, BatchWriter, singlesOf } from "./batches.ts";
 export { ByteArena } from "./byte_arena.ts";
 export { afterAllWith, compareBytes, isBetween } from "./byte_order.ts";
 export { ByteReader } from "./byte_reader.ts";

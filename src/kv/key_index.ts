@@ -27,6 +27,8 @@ export class KeyIndex {
   readonly #seed: number;
   readonly #shards: (Shard | undefined)[] = new Array(SHARD_COUNT).fill(undefined);
   #heldBytes = 0;
+  /** Kept only so that no compiler leaves out what {@linkcode KeyIndex.prepare} reads. */
+  #prepared = 0;
 
   /** @param seed a number that clients do not know */
   constructor(records: PairRecords, seed: number) {
@@ -63,22 +65,37 @@ export class KeyIndex {
    * @param pairs each begins with a key and its length
    */
   prepare(pairs: readonly Uint8Array[]): void {
-    this.#records.prepare(pairs.map((bytes) => {
+    this.#prepareHashes(pairs.map((bytes) => {
       const length = Math.min(keyLengthAt(bytes, 0), bytes.length); // it may also be no pair at all
-      return this.#firstRecordFor(bytes, startOfKey(length), length);
+      return this.hashOf(bytes, startOfKey(length), length) | 0;
     }));
   }
 
   /** The same for keys that will be read. */
   prepareKeys(keys: readonly Uint8Array[]): void {
-    this.#records.prepare(keys.map((key) => this.#firstRecordFor(key, 0, key.length)));
+    this.#prepareHashes(keys.map((key) => this.hashOf(key, 0, key.length) | 0));
   }
 
-  /** The record that is looked at first when a key is searched for; -1 if there is none. */
-  #firstRecordFor(bytes: Uint8Array, start: number, length: number): number {
-    const hash = this.hashOf(bytes, start, length);
+  #prepareHashes(hashes: readonly number[]): void {
+    // No decision in this loop depends on what it reads. So the processor does not wait before it reads the next.
+    let sum = 0;
+    for (const hash of hashes) {
+      const shard = this.#shards[hash >>> (32 - SHARD_BITS)];
+      if (shard !== undefined) sum ^= shard.words[2 * (hash & shard.mask)] ?? 0;
+    }
+    this.#prepared = sum;
+    this.#records.prepare(hashes.map((hash) => this.#firstRecordWith(hash >>> 0)));
+  }
+
+  /** The first record with this hash, which nearly always has the key too; -1 if there is none. */
+  #firstRecordWith(hash: number): number {
     const shard = this.#shards[hash >>> (32 - SHARD_BITS)];
-    return shard === undefined ? -1 : (shard.words[2 * (hash & shard.mask) + 1] ?? 0) - 1;
+    if (shard === undefined) return -1;
+    const { words, mask } = shard;
+    for (let place = hash & mask;; place = (place + 1) & mask) {
+      const entry = words[2 * place + 1] ?? 0;
+      if (entry === 0 || words[2 * place] === hash) return entry - 1;
+    }
   }
 
   /** Adds a record whose key is not in the index yet. */

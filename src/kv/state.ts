@@ -22,6 +22,8 @@ export class KeyValueState {
   #index = 0;
   /** The three values above as one object. Made on demand, because most writes do not need it. */
   #now: Moment | undefined;
+  /** Of both times. They change once for a batch, and the digest is asked for after each command. */
+  #timeDigest = 0;
 
   /**
    * @param hashSeed a number that clients do not know
@@ -37,9 +39,7 @@ export class KeyValueState {
   }
 
   get digest(): number {
-    const hasTime = this.#timeMs + this.#elapsedMs > 0;
-    const time = hasTime ? scrambled(mixed(mixed(0, this.#timeMs), this.#elapsedMs)) : 0;
-    return (this.spaces.digest + this.leases.digest + time) >>> 0;
+    return (this.spaces.digest + this.leases.digest + this.#timeDigest) >>> 0;
   }
 
   /** When something must be removed that no write removes. */
@@ -56,10 +56,12 @@ export class KeyValueState {
 
   /** Moves the time of the store to that of an entry. */
   advance({ timeMs, elapsedMs, index }: EntryPlace): void {
-    this.#timeMs = timeMs;
-    this.#elapsedMs = elapsedMs;
     this.#index = index;
     this.#now = undefined;
+    if (timeMs === this.#timeMs && elapsedMs === this.#elapsedMs) return;
+    this.#timeMs = timeMs;
+    this.#elapsedMs = elapsedMs;
+    this.#timeDigest = timeMs + elapsedMs > 0 ? scrambled(mixed(mixed(0, timeMs), elapsedMs)) : 0;
   }
 
   /** Removes what has ended, up to the limit for one step. */

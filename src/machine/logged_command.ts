@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { wordAt } from "../../packraft/byte_reader.ts";
 import { ByteReader, type ByteWriter, CLIENT_ID_BYTES, type Entry } from "../../packraft/mod.ts";
 import { digestOf, mixed } from "./digests.ts";
 import { type CommandPlace, type LoggedTime, NO_TIME } from "./state_machine.ts";
@@ -30,32 +31,39 @@ export function writeSession(writer: ByteWriter, { clientId, sequence, answeredU
   writer.varint(answeredUpTo);
 }
 
-/** The machine's part of the data of an entry, found without a check: of broken data it may be anything. */
-export function commandIn(data: Uint8Array): Uint8Array {
-  let at = CLIENT_ID_BYTES;
-  for (let varints = 0; varints < 2; varints++) while ((data[at++] ?? 0) >= 0x80);
-  return data.subarray(at);
-}
-
-/** A write as its entry holds it, and where that entry stands. Byte strings share its memory. */
+/** A write as its entry holds it, and where it stands in the log. Byte strings share the memory of the entry. */
 export class LoggedCommand implements SessionFields, CommandPlace {
   readonly index: number;
-  readonly #time: LoggedTime;
+  readonly clientId: Uint8Array;
   readonly sequence: number;
   readonly answeredUpTo: number;
   /** The machine's part. */
   readonly command: Uint8Array;
-  readonly #data: Uint8Array;
+  readonly #time: LoggedTime;
+  /** With a sign: V8 keeps a greater number in an object of its own. */
   #digest = 0;
 
-  /** @throws PackraftError if the data is not that of a write */
-  constructor({ index, data }: Pick<Entry, "index" | "data">, time = NO_TIME) {
-    const reader = new ByteReader(data, CLIENT_ID_BYTES);
+  /**
+   * Reads the write that `data` has from `start` to `end`.
+   *
+   * @param likelyId the client of the write before. Most often it is the same, and both share one view of it
+   * @throws PackraftError if the data is not that of a write
+   */
+  constructor(
+    { index, data }: Pick<Entry, "index" | "data">,
+    time = NO_TIME,
+    start = 0,
+    end = data.length,
+    likelyId?: Uint8Array,
+  ) {
+    const reader = new ByteReader(data, start + CLIENT_ID_BYTES, end);
     this.index = index;
     this.sequence = reader.varint();
     this.answeredUpTo = reader.varint();
-    this.command = data.subarray(reader.offset);
-    this.#data = data;
+    this.command = data.subarray(reader.offset, end);
+    this.clientId = likelyId !== undefined && isIdAt(data, start, likelyId)
+      ? likelyId
+      : data.subarray(start, start + CLIENT_ID_BYTES);
     this.#time = time;
   }
 
@@ -67,23 +75,20 @@ export class LoggedCommand implements SessionFields, CommandPlace {
     return this.#time.elapsedMs;
   }
 
-  get clientId(): Uint8Array {
-    return this.#data.subarray(0, CLIENT_ID_BYTES);
-  }
-
   /** Of the machine's part. Never 0. */
   get digest(): number {
-    return this.#digest ||= digestOf(this.command);
+    return (this.#digest ||= digestOf(this.command) | 0) >>> 0;
   }
 
   /** The digest of a history that goes on with this write: all of it is in there, and the bytes are read once. */
   digestAfter(history: number): number {
-    const data = this.#data;
     let digest = mixed(mixed(mixed(history, this.digest), this.sequence), this.answeredUpTo);
-    for (let i = 0; i < CLIENT_ID_BYTES; i += 4) {
-      const [a, b, c, d] = [data[i] ?? 0, data[i + 1] ?? 0, data[i + 2] ?? 0, data[i + 3] ?? 0];
-      digest = mixed(digest, ((a << 24) | (b << 16) | (c << 8) | d) >>> 0);
-    }
+    for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixed(digest, wordAt(this.clientId, at));
     return digest;
   }
+}
+
+function isIdAt(data: Uint8Array, start: number, clientId: Uint8Array): boolean {
+  for (let i = 0; i < CLIENT_ID_BYTES; i++) if (data[start + i] !== clientId[i]) return false;
+  return true;
 }

@@ -10,6 +10,7 @@
  * @module
  */
 import {
+  BatchCursor,
   type Configuration,
   crc32,
   decodeMembership,
@@ -24,16 +25,18 @@ import {
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
 import { MachineError, OutdatedProgramError } from "./errors.ts";
-import { commandIn, LoggedCommand } from "./logged_command.ts";
+import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
 import { type Done, Sessions, type WriteResult } from "./sessions.ts";
 import { headPage, malformed, readHead, readSessions, sessionPages } from "./snapshot_pages.ts";
 import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 
-const NO_ENTRIES: readonly Entry[] = [];
 /** So many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
 export const PREPARED_AT_ONCE = 64;
+
+/** Hears of each index of an entry, right after it was applied. `result` is that of its command, if it has one. */
+export type OnApplied = (index: number, result: WriteResult | undefined) => void;
 
 export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly machine: Machine;
@@ -45,9 +48,6 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** One function for all writes: to make one for each would cost more than the call. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
   #lastApplied = 0;
-  /** The entries that come next, unless the machine has prepared all of them. */
-  #expected: readonly Entry[] = NO_ENTRIES;
-  #preparedUpTo = 0;
   #historyDigest = 0;
   #time = NO_TIME;
   #configuration: Configuration | undefined;
@@ -108,46 +108,68 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   /**
-   * Says which entries will be applied next, so that the machine can prepare. Nothing depends on it: they may also not
-   * come.
+   * Applies the next entry of the log, which may be a batch. Entries come in order, each once. Returns the result of its
+   * last command.
+   *
+   * @throws MachineError
    */
-  expect(entries: readonly Entry[]): void {
-    if (this.machine.prepare !== undefined && entries.length > 1) this.#expected = entries;
-  }
-
-  /** A few at a time: what is prepared must still be at hand when it is applied. */
-  #prepare(index: number): void {
-    const from = index - (this.#expected[0]?.index ?? index);
-    const commands: Uint8Array[] = [];
-    for (let at = from; at < from + PREPARED_AT_ONCE; at++) {
-      const entry = this.#expected[at];
-      if (entry?.kind === "command") commands.push(commandIn(entry.data));
-    }
-    this.#preparedUpTo = index + PREPARED_AT_ONCE - 1;
-    if (this.#preparedUpTo >= (this.#expected.at(-1)?.index ?? 0)) this.#expected = NO_ENTRIES;
-    this.machine.prepare?.(commands);
-  }
-
-  /** Applies the next entry of the log. Entries come in order, each once. @throws MachineError */
-  apply(entry: Entry): WriteResult | undefined {
+  apply(entry: Entry, onApplied?: OnApplied): WriteResult | undefined {
     if (entry.index !== this.#lastApplied + 1) {
       throw new RangeError(`entry ${entry.index} applied after entry ${this.#lastApplied}`);
     }
-    if (entry.count !== undefined) throw new RangeError(`entry ${entry.index} is a batch: apply its singles`);
     this.#lastApplied = entry.index;
-    if (this.#expected.length > 0 && entry.index > this.#preparedUpTo) this.#prepare(entry.index);
     if (entry.headers !== undefined) this.#readHeaders(entry.index, entry.headers);
-    if (entry.kind === "noop") return undefined;
-    if (entry.kind === "configuration") return this.#applyConfiguration(entry);
-    const write = tryDecode(entry, this.#time);
-    if (write === undefined) {
-      this.#historyDigest = digestOfData(this.#historyDigest, entry);
-      return { kind: "invalid" };
+    if (entry.kind === "command") return this.#applyCommands(entry, onApplied);
+    if (entry.kind === "configuration") this.#applyConfiguration(entry);
+    onApplied?.(entry.index, undefined);
+  }
+
+  /** In runs of a few: what the machine has prepared must still be at hand when it is applied. */
+  #applyCommands(entry: Entry, onApplied: OnApplied | undefined): WriteResult | undefined {
+    const cursor = new BatchCursor(entry);
+    const end = entry.index + (entry.count ?? 1);
+    let result: WriteResult | undefined;
+    for (let index = entry.index; index < end;) {
+      for (const write of this.#nextRun(entry.data, cursor, index, Math.min(end, index + PREPARED_AT_ONCE))) {
+        this.#lastApplied = index++;
+        result = write instanceof LoggedCommand ? this.#applyWrite(write) : this.#passOver(write);
+        onApplied?.(this.#lastApplied, result);
+      }
     }
+    return result;
+  }
+
+  /** Reads the writes from index `from` to before `end`, and lets the machine prepare. What is no write stays bytes. */
+  #nextRun(data: Uint8Array, cursor: BatchCursor, from: number, end: number): (LoggedCommand | Uint8Array)[] {
+    const run: (LoggedCommand | Uint8Array)[] = [];
+    const commands: Uint8Array[] = [];
+    let clientId: Uint8Array | undefined;
+    for (let index = from; index < end; index++) {
+      cursor.advance();
+      try {
+        const write = new LoggedCommand({ index, data }, this.#time, cursor.start, cursor.end, clientId);
+        clientId = write.clientId;
+        run.push(write);
+        commands.push(write.command);
+      } catch (error) {
+        if (!(error instanceof PackraftError)) throw error;
+        run.push(data.subarray(cursor.start, cursor.end));
+      }
+    }
+    if (commands.length > 1) this.machine.prepare?.(commands);
+    return run;
+  }
+
+  #applyWrite(write: LoggedCommand): WriteResult {
     const result = this.sessions.once(write, this.#execute);
-    const history = write.digestAfter(mixed(this.#historyDigest, entry.index));
+    const history = write.digestAfter(mixed(this.#historyDigest, write.index));
     this.#historyDigest = scrambled(digestWithResult(history, result));
     return result;
+  }
+
+  #passOver(data: Uint8Array): WriteResult {
+    this.#historyDigest = digestOfData(this.#historyDigest, this.#lastApplied, data);
+    return { kind: "invalid" };
   }
 
   #readHeaders(index: number, headers: Uint8Array): void {
@@ -173,10 +195,9 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     };
   }
 
-  #applyConfiguration(entry: Entry): undefined {
-    const { index, term, data } = entry;
+  #applyConfiguration({ index, term, data }: Entry): void {
     this.#configuration = this.#known({ index, term, ...decodeMembership(data) });
-    this.#historyDigest = digestOfData(this.#historyDigest, entry);
+    this.#historyDigest = digestOfData(this.#historyDigest, index, data);
   }
 
   /** A configuration, if this program knows all that may be in such a log. */
@@ -307,17 +328,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
 const NO_PAGE = new Uint8Array();
 
-function tryDecode(entry: Entry, time: LoggedTime): LoggedCommand | undefined {
-  try {
-    return new LoggedCommand(entry, time);
-  } catch (error) {
-    if (error instanceof PackraftError) return undefined;
-    throw error;
-  }
-}
-
 /** The digest of a history that goes on with an entry of which nothing but its bytes is known. */
-function digestOfData(history: number, { index, data }: Entry): number {
+function digestOfData(history: number, index: number, data: Uint8Array): number {
   return scrambled(mixed(mixed(history, index), crc32(data)));
 }
 

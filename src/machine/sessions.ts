@@ -21,6 +21,7 @@
  * @module
  */
 import { isNameOf, nameOfBytes } from "./byte_names.ts";
+import { KeptResults } from "./kept_results.ts";
 import type { SessionFields } from "./logged_command.ts";
 
 /** How many clients' results are kept. */
@@ -56,7 +57,7 @@ export interface Done {
 export interface Session {
   /** All sequences up to this one are forgotten. */
   forgottenUpTo: number;
-  readonly results: Map<number, Done>;
+  readonly results: KeptResults<Done>;
   /** What the results take. */
   bytes: number;
   /** How many times the sessions had been captured when this object was made. */
@@ -163,7 +164,7 @@ export class Sessions {
     if (write.sequence <= session.forgottenUpTo) return { kind: "stale" };
     const result = execute(write);
     const own = this.#ownOf(client);
-    own.results.set(write.sequence, result);
+    own.results.add(write.sequence, result);
     this.#count(own, bytesOf(result));
     this.#forgetResults(own, write.answeredUpTo);
     if (this.#bytes > this.#limits.maxBytes) this.#makeRoom(own);
@@ -184,7 +185,7 @@ export class Sessions {
   #ownOf(client: Client): Session {
     const { forgottenUpTo, results, bytes, epoch } = client.session;
     if (epoch === this.#epoch) return client.session;
-    return client.session = { forgottenUpTo, results: new Map(results), bytes, epoch: this.#epoch };
+    return client.session = { forgottenUpTo, results: results.copy(), bytes, epoch: this.#epoch };
   }
 
   #count(session: Session, bytes: number): void {
@@ -226,18 +227,8 @@ export class Sessions {
   }
 
   #forgetResults(session: Session, answeredUpTo: number): void {
-    if (answeredUpTo > session.forgottenUpTo) {
-      const after = session.forgottenUpTo;
-      session.forgottenUpTo = answeredUpTo;
-      // Usually a few sequences one after the other: to walk all results for each write would take most of its time.
-      if (answeredUpTo - after <= session.results.size) {
-        for (let sequence = after + 1; sequence <= answeredUpTo; sequence++) this.#forget(session, sequence);
-      } else {
-        for (const sequence of session.results.keys()) {
-          if (sequence <= answeredUpTo) this.#forget(session, sequence);
-        }
-      }
-    }
+    while (session.results.lowest <= answeredUpTo) this.#forgetLowest(session);
+    session.forgottenUpTo = Math.max(session.forgottenUpTo, answeredUpTo);
     if (session.results.size > this.#limits.maxResultsPerClient) this.#forgetLowest(session);
   }
 
@@ -253,22 +244,17 @@ export class Sessions {
   }
 
   #forgetLowest(session: Session): void {
-    const lowest = Math.min(...session.results.keys());
-    this.#forget(session, lowest);
-    session.forgottenUpTo = Math.max(session.forgottenUpTo, lowest);
-  }
-
-  #forget(session: Session, sequence: number): void {
-    const result = session.results.get(sequence);
+    const { lowest } = session.results;
+    const result = session.results.shift();
     if (result === undefined) return;
-    session.results.delete(sequence);
+    session.forgottenUpTo = Math.max(session.forgottenUpTo, lowest);
     this.#count(session, -bytesOf(result));
   }
 
   /** A client that holds answers already is not new: it has been forgotten. */
   #newClient(name: string, answeredUpTo: number): Client | undefined {
     if (answeredUpTo > 0) return undefined;
-    return this.#add(name, { forgottenUpTo: 0, results: new Map(), bytes: 0, epoch: this.#epoch });
+    return this.#add(name, { forgottenUpTo: 0, results: new KeptResults(), bytes: 0, epoch: this.#epoch });
   }
 }
 

@@ -9,7 +9,7 @@
  *
  * session pages, until there were so many: those who wrote, the one that has not written for longest first
  *   0   4  number of sessions in this page, from 1
- *   4      each: 16 bytes client id, varint forgottenUpTo, varint number of results, then each result:
+ *   4      each: 16 bytes client id, varint forgottenUpTo, varint number of results, then each, by sequence:
  *          varint sequence, varint index, 4 bytes digest of the command, bytes result
  *
  * all other pages are the machine's own
@@ -30,6 +30,7 @@ import {
   PackraftError,
 } from "../../packraft/mod.ts";
 import { bytesOfName, nameOfBytes } from "./byte_names.ts";
+import { KeptResults } from "./kept_results.ts";
 import { bytesOf, type Done, type Session, type Sessions } from "./sessions.ts";
 import type { LoggedTime } from "./state_machine.ts";
 
@@ -137,16 +138,16 @@ function writeSession(writer: ByteWriter, name: string, { forgottenUpTo, results
 
 function readSession(reader: ByteReader): Session {
   const forgottenUpTo = reader.varint();
-  const results = new Map<number, Done>();
+  const results = new KeptResults<Done>();
   const count = reader.varint();
   let bytes = 0;
   for (let i = 0; i < count; i++) {
     const sequence = reader.varint();
     const result = readResult(reader);
-    results.set(sequence, result);
+    if (results.get(sequence) !== undefined) throw malformed("two results of one sequence");
+    results.add(sequence, result);
     bytes += bytesOf(result);
   }
-  if (results.size !== count) throw malformed("two results of one sequence");
   return { forgottenUpTo, results, bytes, epoch: 0 };
 }
 

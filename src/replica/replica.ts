@@ -20,7 +20,6 @@ import {
   encodeTimeStamp,
   type Entry,
   type PeerMessage,
-  singlesOf,
 } from "../../packraft/mod.ts";
 import { OutdatedProgramError, type ReplicatedState, type WriteResult } from "../machine/mod.ts";
 import {
@@ -90,8 +89,8 @@ export interface ReplicaOutput<Asker> {
   answered?(): void;
   /** Whether what can wait should wait for the next call: meanwhile this node hears nobody. */
   isTurnLong?(): boolean;
-  /** An entry has been applied, with its result if it held a command. */
-  applied?(entry: Entry, result: WriteResult | undefined): void;
+  /** What `entry` has at `index` has been applied, with its result if it is a command. */
+  applied?(entry: Entry, index: number, result: WriteResult | undefined): void;
   /** The store was restored from a snapshot that another node sent. */
   installed?(position: LogPosition): void;
 }
@@ -379,14 +378,13 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   protected applyAll(committed: readonly Entry[]): void {
     if (committed.length === 0) return;
     const stateHashes: number[] = [];
-    const entries = committed.flatMap(singlesOf);
-    this.#store.expect(entries);
-    for (const entry of entries) {
-      const result = this.#store.apply(entry);
-      if (entry.kind === "configuration") this.#nameCluster();
-      this.#output.applied?.(entry, result);
-      this.#requests.applied(entry, result);
-      stateHashes.push(this.#store.digest);
+    for (const entry of committed) {
+      this.#store.apply(entry, (index, result) => {
+        if (entry.kind === "configuration") this.#nameCluster();
+        this.#output.applied?.(entry, index, result);
+        this.#requests.applied(entry, index, result);
+        stateHashes.push(this.#store.digest);
+      });
     }
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes });
   }

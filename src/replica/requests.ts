@@ -222,11 +222,11 @@ export class Requests<Asker> {
     this.#writes.add(writes);
   }
 
-  applied(entry: Entry, result: WriteResult | undefined): void {
-    const waiting = this.#writes.take(entry.index);
+  applied(entry: Entry, index: number, result: WriteResult | undefined): void {
+    const waiting = this.#writes.take(index);
     if (waiting === undefined) return;
-    const asker = waiting.askers[entry.index - waiting.index];
-    if (asker !== undefined) this.#answer(asker, this.#outcomeOf(entry, waiting, result));
+    const asker = waiting.askers[index - waiting.index];
+    if (asker !== undefined) this.#answer(asker, this.#outcomeOf(entry, index, waiting, result));
   }
 
   refused(refused: Refused): void {
@@ -406,10 +406,11 @@ export class Requests<Asker> {
    */
   #outcomeOf(
     entry: Entry,
-    { index, term, types }: Writes<Asker>,
+    index: number,
+    { index: first, term, types }: Writes<Asker>,
     result: WriteResult | undefined,
   ): ClientResponse {
-    const type = types[entry.index - index];
+    const type = types[index - first];
     if (term !== entry.term) return leadershipLost();
     if (entry.kind === "configuration") return this.#members();
     if (result === undefined) return leadershipLost();

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClientResponse, PeerMessage } from "../../packraft/mod.ts";
+import { type ClientResponse, type Entry, type PeerMessage, singlesOf } from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
 import type { NodeId, RaftView, Speaker } from "../raft/mod.ts";
@@ -55,6 +55,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     watch: Watch,
   ) {
     const { node, world: { checker } } = watch;
+    let singles: readonly Entry[] = [];
     const watched: ReplicaOutput<ClientAsker> = {
       ...output,
       send: (to, message) => this.#send(to, message),
@@ -63,7 +64,10 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
         this.#noteEvent(event);
         output.tell(event);
       },
-      applied: (entry, result) => checker.onApplied(node, entry, result, this.store.digest),
+      applied: (entry, index, result) => {
+        if (index === entry.index) singles = singlesOf(entry);
+        checker.onApplied(node, singles[index - entry.index] ?? entry, result, this.store.digest);
+      },
       installed: (position) => checker.onInstalled(node, position, this.store.digest, this.view()),
     };
     super(options, watched, nowMs, steadyMs);

@@ -1,6 +1,9 @@
 /** What stands around every machine: what it is protected from, and what it is not. */
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
+import fc from "fast-check";
 import {
+  BatchWriter,
+  ByteArena,
   ByteWriter,
   encodeMembership,
   encodeTimeStamp,
@@ -109,14 +112,43 @@ Deno.test("a machine hears of the commands that come next, a few at a time, and 
       told.push([decoder.decode(commands[0]), commands.length, state.machine.runs]),
   });
   const entries = Array.from({ length: 100 }, (_, at) => entryOf(at + 2, `${at}`));
-  entries[50] = { index: 52, term: 1, kind: "noop", data: new Uint8Array() };
-  state.expect(entries);
-  for (const entry of entries) state.apply(entry);
+  entries[50] = { index: 52, term: 1, kind: "command", data: new Uint8Array(3) };
+  state.apply(batchOf(entries.map(({ data }) => data), 2));
   assertEquals(told, [["0", 63, 1], ["64", 36, 64]]);
-  state.expect([entryOf(102, "expected"), entryOf(103, "never comes")]);
-  state.apply(entryOf(102, "another"));
-  state.apply(entryOf(103, "last"));
-  assertEquals(state.machine.last, "last");
+  assertEquals(state.machine.last, "99");
+});
+
+function batchOf(commands: readonly Uint8Array[], index: number): Entry {
+  const batch = new BatchWriter();
+  for (const data of commands) {
+    batch.begin().raw(data);
+    batch.end();
+  }
+  return { index, term: 1, kind: "command", ...batch.take(new ByteArena()) };
+}
+
+Deno.test("a batch does what its commands do one by one: of several clients, repeated, or broken", () => {
+  // The ids differ in one byte, at any place.
+  const write = fc.tuple(fc.nat(15), fc.nat(1), fc.nat(9), fc.nat(2), fc.nat(1)).map(([at, byte, ...rest]) =>
+    Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest)
+  );
+  const commands = fc.array(fc.oneof(write, write, fc.uint8Array({ maxLength: 18, size: "max" })), {
+    minLength: 1,
+    maxLength: 150,
+    size: "max",
+  });
+  const traceOf = (entries: readonly Entry[]) => {
+    const state = stateAfter();
+    const trace: unknown[] = [];
+    for (const entry of entries) {
+      state.apply(entry, (index, result) => trace.push([index, state.lastApplied, result, state.digest]));
+    }
+    return [trace, [...state.snapshotPages()]];
+  };
+  fc.assert(fc.property(commands, (commands) => {
+    const singles = commands.map((data, at) => batchOf([data], at + 1));
+    assertEquals(traceOf([batchOf(commands, 1)]), traceOf(singles));
+  }));
 });
 
 Deno.test("digest tells results apart, also where the machine's own is the same", () => {

@@ -66,7 +66,7 @@ export class Fixture {
         answered: () => {
           if (this.did.at(-1)?.startsWith("answer ")) this.did.push("answers leave");
         },
-        applied: (entry) => this.did.push(`apply ${entry.index}`),
+        applied: (_entry, index) => this.did.push(`apply ${index}`),
         tell: (event) => this.events.push(event),
         isTurnLong: () => this.isTurnLong,
       },

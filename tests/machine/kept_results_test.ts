@@ -1,0 +1,31 @@
+import { assertEquals } from "@std/assert";
+import fc from "fast-check";
+import { KeptResults } from "../../src/machine/kept_results.ts";
+
+Deno.test("KeptResults is a map in the order of its keys, and a copy of it stays as it was", () => {
+  const steps = fc.array(fc.oneof(fc.nat(60), fc.constant("shift" as const)), {
+    maxLength: 200,
+    size: "max",
+  });
+  fc.assert(fc.property(steps, (steps) => {
+    const results = new KeptResults<string>();
+    let model: [number, string][] = [];
+    for (const [turn, step] of steps.entries()) {
+      const [copy, before] = [results.copy(), [...model]];
+      if (step === "shift") assertEquals(results.shift(), model.shift()?.[1]);
+      else {
+        assertEquals(results.get(step), new Map(model).get(step));
+        if (results.get(step) !== undefined) continue;
+        results.add(step, `${turn}`);
+        model.push([step, `${turn}`]);
+        model = model.toSorted(([a], [b]) => a - b);
+      }
+      assertEquals([[...results], results.size, results.lowest], [
+        model,
+        model.length,
+        model[0]?.[0] ?? Infinity,
+      ]);
+      assertEquals([...copy], before);
+    }
+  }));
+});
