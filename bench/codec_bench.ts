@@ -145,14 +145,6 @@ Deno.bench({
     for (let follower = 0; follower < 2; follower++) appendOne(appendEntries(entries));
   },
 });
-Deno.bench({
-  name: "append the same 200 entries, frozen, for two followers",
-  group: "two followers",
-  fn() {
-    const entries = Object.freeze([...ENTRIES]);
-    for (let follower = 0; follower < 2; follower++) appendOne(appendEntries(entries));
-  },
-});
 
 for (const sizeBytes of [16, 48, 64, 256, 64 * 1024, 1024 * 1024]) {
   const bytes = new Uint8Array(sizeBytes).fill(5);

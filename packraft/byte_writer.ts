@@ -87,7 +87,8 @@ export class ByteWriter {
    */
   atMost<T>(maxBytes: number, write: (writer: ByteWriter, value: T) => void, value: T): void {
     const start = this.#length;
-    const [outerMax, outerFrom] = [this.#maxBytes, this.#limitedFrom];
+    const outerMax = this.#maxBytes;
+    const outerFrom = this.#limitedFrom;
     if (start + maxBytes < outerMax) this.#limit(start + maxBytes, start);
     try {
       write(this, value);
@@ -148,7 +149,8 @@ export class ByteWriter {
     const count = bytes.length;
     this.#reserve(count);
     if (count <= SHORT_BYTES) {
-      for (let i = 0; i < count; i++) this.#buffer[this.#length + i] = bytes[i] ?? 0;
+      const buffer = this.#buffer;
+      for (let i = 0, at = this.#length; i < count; i++) buffer[at + i] = bytes[i] ?? 0;
     } else {
       this.#buffer.set(bytes, this.#length);
     }

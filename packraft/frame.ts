@@ -17,7 +17,6 @@
  *
  * @module
  */
-import type { ByteArena } from "./byte_arena.ts";
 import { ByteReader, wordAt } from "./byte_reader.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { crc32 } from "./crc32.ts";
@@ -71,14 +70,14 @@ for (const kind of KINDS) KIND_BY_NUMBER[kind.number] = kind;
 const sharedWriter = new ByteWriter(64 * 1024, MAX_FRAME_BYTES);
 
 /**
- * The frame of a packet, in memory of its own, or out of `arena`: who sends thousands a second saves half of what it costs.
+ * The frame of a packet, in memory of its own. Who sends thousands a second takes {@linkcode appendPacket}.
  * Throws {@linkcode PackraftError} for a value that its schema does not allow, and for a packet that does not fit into a
  * frame.
  */
-export function encodePacket(packet: Packet, arena?: ByteArena): Uint8Array<ArrayBuffer> {
+export function encodePacket(packet: Packet): Uint8Array<ArrayBuffer> {
   sharedWriter.reset();
   writeFrame(sharedWriter, packet);
-  return arena === undefined ? sharedWriter.finish() : arena.copy(sharedWriter.view());
+  return sharedWriter.finish();
 }
 
 /**

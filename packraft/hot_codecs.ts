@@ -6,16 +6,10 @@
  * @module
  */
 import type { ByteReader } from "./byte_reader.ts";
-import { ByteWriter } from "./byte_writer.ts";
+import type { ByteWriter } from "./byte_writer.ts";
 import { CLIENT_ID, READ_MODE } from "./client_requests.ts";
 import { HEADERS } from "./headers.ts";
-import {
-  MAX_CLUSTER_ID_BYTES,
-  MAX_CLUSTER_UID_BYTES,
-  MAX_FRAME_BYTES,
-  MAX_HOST_BYTES,
-  MAX_LUID_BYTES,
-} from "./limits.ts";
+import { MAX_CLUSTER_ID_BYTES, MAX_CLUSTER_UID_BYTES, MAX_HOST_BYTES, MAX_LUID_BYTES } from "./limits.ts";
 import type {
   AppendEntriesRequest,
   AppendEntriesResponse,
@@ -25,7 +19,7 @@ import type {
   PeerEnvelope,
 } from "./messages.ts";
 import { ENTRIES, STATE_HASH } from "./peer_messages.ts";
-import { type Entry, KEY, PORT, VALUE } from "./records.ts";
+import { KEY, PORT, VALUE } from "./records.ts";
 import { bool, type Codec } from "./schema.ts";
 
 /** The cluster that was named last: a node hears of no other. */
@@ -134,25 +128,6 @@ const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
   }),
 };
 
-/** The entries that were written last, if they cannot change, and their bytes. */
-let lastEntries: readonly Entry[] | undefined;
-const lastEntriesBytes = new ByteWriter(64 * 1024, MAX_FRAME_BYTES);
-
-/**
- * A leader sends the same entries to several followers. If it says that they are the same, by a frozen array, they are
- * encoded once and copied afterwards. (Of an array that is not frozen nobody knows what it held the last time.)
- */
-function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
-  if (!Object.isFrozen(entries)) return ENTRIES.write(writer, entries);
-  if (entries !== lastEntries) {
-    lastEntries = undefined;
-    lastEntriesBytes.reset();
-    ENTRIES.write(lastEntriesBytes, entries);
-    lastEntries = entries;
-  }
-  writer.raw(lastEntriesBytes.view());
-}
-
 const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
   write(writer, message) {
     writer.varint(message.term);
@@ -163,7 +138,7 @@ const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
     writer.varint(message.hashIndex);
     writer.varint(message.divergesAt);
     writer.varint(message.currentAtMs);
-    writeEntries(writer, message.entries);
+    ENTRIES.write(writer, message.entries);
   },
   read: (reader) => ({
     type: "AppendEntriesRequest",

@@ -22,7 +22,14 @@ export interface LinkReport {
 export interface ConsoleNode {
   readonly replica: Pick<
     Replica<{ readonly luid: string }>,
-    "view" | "store" | "explanation" | "waitingRequests" | "nextWakeMs" | "hasWork" | "wishFor"
+    | "view"
+    | "readEntries"
+    | "store"
+    | "explanation"
+    | "waitingRequests"
+    | "nextWakeMs"
+    | "hasWork"
+    | "wishFor"
   >;
   readonly narrator: Narrator;
   readonly config: {
@@ -111,12 +118,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
       const first = from === undefined
         ? Math.max(1, view.log.base.index + 1, view.lastLogIndex - SHOWN_ENTRIES + 1)
         : entryIndex("FROM", from);
-      return entryLines(
-        view,
-        first,
-        to === undefined ? view.lastLogIndex : entryIndex("TO", to),
-        replica.store.machine.name,
-      );
+      return entryLines(replica, first, to === undefined ? view.lastLogIndex : entryIndex("TO", to));
     },
   },
   {
@@ -124,8 +126,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
     aliases: ["show-log"],
     parameters: [],
     summary: "the log from its beginning",
-    run: ({ replica }) =>
-      entryLines(replica.view(), 1, replica.view().lastLogIndex, replica.store.machine.name),
+    run: ({ replica }) => entryLines(replica, 1, replica.view().lastLogIndex),
   },
   {
     name: "log_length",

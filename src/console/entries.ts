@@ -6,27 +6,34 @@
 import { allSinglesOf, decodeMembership, type Entry } from "../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite, KEY_VALUE_NAME, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
-import type { RaftView } from "../raft/mod.ts";
-import { shown } from "../replica/mod.ts";
+import { type Replica, shown } from "../replica/mod.ts";
 
 /** More entries at once would take long, and nobody would read them. */
 const MAX_ENTRIES = 1_000;
+/** The node hears nobody while it reads from its disk. */
+const MAX_READ_BYTES = 8 * 1024 * 1024;
 
 /**
  * The entries from `from` to `upTo`, as far as the log has them. A last line says how to see those that are left out.
- *
- * @param machineName the state machine whose commands the entries contain
  */
 export function entryLines(
-  { log, snapshot }: Pick<RaftView, "log" | "snapshot">,
+  replica: Pick<Replica<unknown>, "view" | "readEntries" | "store">,
   from: number,
   upTo: number,
-  machineName: string,
 ): string[] {
+  const { log, snapshot } = replica.view();
   // The first entry has index 1.
   const wanted = Math.max(1, from);
-  const first = Math.max(wanted, log.base.index + 1);
-  const last = Math.min(upTo, log.lastIndex, first + MAX_ENTRIES - 1);
+  // What the snapshot stands for may be gone from the disk.
+  const first = Math.max(wanted, Math.min(snapshot.index, log.loadedAfter) + 1);
+  const readable = first > log.loadedAfter
+    ? log.lastIndex
+    : log.spanOfBytes(first, MAX_READ_BYTES, MAX_ENTRIES).upTo;
+  const last = Math.min(
+    upTo,
+    readable === log.loadedAfter ? log.lastIndex : readable,
+    first + MAX_ENTRIES - 1,
+  );
   const lines: string[] = [];
   if (wanted < first) {
     lines.push(
@@ -35,9 +42,11 @@ export function entryLines(
       } are not in the log any more: the snapshot up to entry ${snapshot.index} has them`,
     );
   }
-  for (const entry of allSinglesOf(log.slice(first - 1, last))) {
+  const read = replica.readEntries(first - 1, last);
+  if ("problem" in read) return [...lines, `entries ${first} to ${last} cannot be read: ${read.problem}`];
+  for (const entry of allSinglesOf(read.entries)) {
     if (entry.index < first || entry.index > last) continue; // a batch may begin before, or end after
-    lines.push(`${entry.index}, term ${entry.term}: ${contentOf(entry, machineName)}`);
+    lines.push(`${entry.index}, term ${entry.term}: ${contentOf(entry, replica.store.machine.name)}`);
   }
   if (last < Math.min(upTo, log.lastIndex)) lines.push(`there is more: log ${last + 1} ${upTo}`);
   return lines.length === 0 ? ["there are no such entries"] : lines;

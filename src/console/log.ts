@@ -78,6 +78,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   rejoinAsks: "warn",
   snapshotFailed: "warn",
   snapshotRefused: "warn",
+  logUnreadable: "warn",
   superseded: "warn",
   transferFailed: "warn",
 };

@@ -9,7 +9,7 @@ export { MachineError, type MachineErrorCode, OutdatedProgramError } from "./err
 export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";
 export { OpaqueMachine } from "./opaque_machine.ts";
 export type { LeasedKey, OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";
-export { PREPARED_AT_ONCE, ReplicatedState } from "./replicated_state.ts";
+export { type OnApplied, PREPARED_AT_ONCE, ReplicatedState } from "./replicated_state.ts";
 export {
   type Done,
   MAX_CLIENTS,

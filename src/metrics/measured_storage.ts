@@ -32,6 +32,7 @@ export function storageWithSync(storage: DurableStorage, sync: () => void): Dura
     },
     append: (persist) => storage.append(persist),
     sync,
+    readEntries: (after, upTo) => storage.readEntries(after, upTo),
     beginSnapshot: (position) => storage.beginSnapshot(position),
     openSnapshot: () => storage.openSnapshot(),
     beginReceiving: (info) => storage.beginReceiving(info),

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientRequest, Configuration, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
-import { ByteArena, encodePacket } from "../../packraft/mod.ts";
+import { appendPacket, ByteWriter } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../access/mod.ts";
 import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
@@ -59,8 +59,8 @@ export class Node {
   readonly #trouble: TroubleLog;
   readonly #watch: TurnWatch;
   readonly #luids = new LuidSource();
-  /** Memory for messages on their way. */
-  readonly #frames = new ByteArena();
+  /** The frame that was made last. Its link copies it. */
+  readonly #frame = new ByteWriter();
   readonly #clock: TurnClock;
   readonly #loop: TurnLoop;
   readonly #directory: DataDirectory;
@@ -320,7 +320,9 @@ export class Node {
       addressIndex,
       headers: this.#parts.outgoing?.headers,
     };
-    return encodePacket({ family: "peer", envelope, message }, this.#frames);
+    this.#frame.reset();
+    appendPacket(this.#frame, { family: "peer", envelope, message });
+    return this.#frame.view();
   }
 
   get #cluster(): Cluster {

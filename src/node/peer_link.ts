@@ -15,8 +15,7 @@
  *
  * @module
  */
-import { concat } from "@std/bytes";
-import { PacketReader } from "../../packraft/mod.ts";
+import { ByteWriter, PacketReader } from "../../packraft/mod.ts";
 import type { ByteStream, Platform, StreamUser } from "./platform.ts";
 
 /**
@@ -29,6 +28,8 @@ const STALLS_PER_TLS_CONNECTION = 60;
 const QUIET_MS = 20;
 /** A peer sends nothing here but the reason why it refuses the connection. */
 const MAX_REFUSAL_BYTES = 1024;
+/** A buffer that a burst has made larger than this is not used again. */
+const KEPT_BUFFER_BYTES = 4 * 1024 * 1024;
 
 /** The limits and times of a link. */
 export interface PeerLinkOptions {
@@ -54,8 +55,11 @@ export interface PeerLinkOptions {
 
 export class PeerLink implements StreamUser {
   readonly #options: PeerLinkOptions;
-  #queue: Uint8Array[] = [];
-  #queuedBytes = 0;
+  /** The frames that wait, and how many they are. */
+  #queue = new ByteWriter();
+  #queuedCount = 0;
+  /** The bytes of the present write. The two buffers take turns, so a message needs no new memory. */
+  #leaving = new ByteWriter();
   #isClosed = false;
   #stream: ByteStream | undefined;
   /** Cancels the present attempt to connect; undefined if there is none. */
@@ -74,15 +78,15 @@ export class PeerLink implements StreamUser {
     this.#options = options;
   }
 
-  /** Sends a frame, or drops it. The caller never learns which. The frame must not be changed afterwards. */
+  /** Sends a frame, or drops it. The caller never learns which. The frame is copied before this returns. */
   send(frame: Uint8Array): void {
     if (this.#isClosed) return;
-    if (this.#queuedBytes + frame.length > this.#options.maxQueuedBytes) {
-      this.#options.onLoss(`${this.#queuedBytes} B wait to be sent already`, 1);
+    if (this.#queue.length + frame.length > this.#options.maxQueuedBytes) {
+      this.#options.onLoss(`${this.#queue.length} B wait to be sent already`, 1);
       return;
     }
-    this.#queue.push(frame);
-    this.#queuedBytes += frame.length;
+    this.#queue.raw(frame);
+    this.#queuedCount++;
     if (this.#inWrite > 0) return;
     if (this.#stream !== undefined && this.#isOutdated()) this.#disconnect();
     if (this.#stream !== undefined) this.#write(this.#stream);
@@ -108,15 +112,15 @@ export class PeerLink implements StreamUser {
   report(): { isOpen: boolean; messageCount: number; bytes: number } {
     return {
       isOpen: this.#stream !== undefined,
-      messageCount: this.#queue.length + this.#inWrite,
-      bytes: this.#queuedBytes,
+      messageCount: this.#queuedCount + this.#inWrite,
+      bytes: this.#queue.length,
     };
   }
 
   /** Drops the queue, and closes the connection or stops connecting. */
   close(): void {
     this.#isClosed = true;
-    this.#takeQueue();
+    this.#dropQueue();
     this.#endConnecting?.();
     this.#disconnect();
   }
@@ -163,20 +167,23 @@ export class PeerLink implements StreamUser {
 
   /** Writes the queue, with what is added meanwhile. Then the connection lingers. */
   #write(stream: ByteStream): void {
-    const frames = this.#takeQueue();
-    const [first] = frames;
-    if (first === undefined) return;
+    if (this.#queuedCount === 0) return;
+    const frames = this.#queue;
+    this.#queue = this.#leaving;
+    this.#leaving = frames;
     this.#activeMs = this.#options.platform.now();
-    this.#inWrite = frames.length;
+    this.#inWrite = this.#queuedCount;
+    this.#queuedCount = 0;
     this.#watch();
-    stream.write(frames.length === 1 ? first : concat(frames));
+    stream.write(frames.view());
   }
 
   taken(bytesLeft: number): void {
     this.#activeMs = this.#options.platform.now();
     if (bytesLeft > 0) return;
     this.#inWrite = 0;
-    if (this.#queue.length > 0 && this.#stream !== undefined) this.#write(this.#stream);
+    this.#leaving = emptied(this.#leaving);
+    if (this.#queuedCount > 0 && this.#stream !== undefined) this.#write(this.#stream);
     else if (this.#options.lingerMs === 0) this.#disconnect();
   }
 
@@ -195,7 +202,8 @@ export class PeerLink implements StreamUser {
   /** The connection has failed, and the messages on it are lost. */
   #lose(reason: string): void {
     // When a refusal comes, the write before it may be over.
-    const lostCount = Math.max(1, this.#takeQueue().length + this.#inWrite);
+    const lostCount = Math.max(1, this.#queuedCount + this.#inWrite);
+    this.#dropQueue();
     this.#disconnect();
     if (!this.#isClosed) this.#options.onLoss(reason, lostCount);
   }
@@ -203,6 +211,7 @@ export class PeerLink implements StreamUser {
   #disconnect(): void {
     this.#cancelWatch?.();
     this.#cancelWatch = undefined;
+    if (this.#inWrite > 0) this.#leaving = new ByteWriter(); // the stream may still read the old one
     this.#inWrite = 0;
     this.#stream?.close();
     this.#stream = undefined;
@@ -229,12 +238,16 @@ export class PeerLink implements StreamUser {
     });
   }
 
-  #takeQueue(): Uint8Array[] {
-    const queue = this.#queue;
-    this.#queue = [];
-    this.#queuedBytes = 0;
-    return queue;
+  #dropQueue(): void {
+    this.#queue = emptied(this.#queue);
+    this.#queuedCount = 0;
   }
+}
+
+function emptied(writer: ByteWriter): ByteWriter {
+  if (writer.length > KEPT_BUFFER_BYTES) return new ByteWriter();
+  writer.reset();
+  return writer;
 }
 
 /** The reason in a refusal. */

@@ -60,6 +60,7 @@ export interface ByteStream {
   read(buffer: Uint8Array): void;
   /**
    * Writes all of `bytes`. Only one write may be under way. Before this returns, the system has what it takes at once.
+   * When all is taken, the writer may use their memory again.
    */
   write(bytes: Uint8Array): void;
   /** Closes the connection, whatever is under way. A second call does nothing. */

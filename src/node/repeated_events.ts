@@ -17,6 +17,7 @@ export function repeatedKindOf(event: ReplicaEvent): string | undefined {
       return `entries of ${event.from}: ${event.reason}`;
     case "snapshotRefused":
       return `snapshot of ${event.from}`;
+    case "logUnreadable":
     case "snapshotFailed":
     case "transferFailed":
       return event.kind;

@@ -20,10 +20,12 @@ const MAX_PENDING_REQUESTS = 65_536;
 const MAX_UNCOMMITTED_BATCHES = 2;
 const MAX_APPEND_BYTES = 1024 * 1024;
 /**
- * How much of the log stays in memory beside a snapshot, so that a follower that was away for a moment needs no
+ * How much of the log stays beside a snapshot, so that a follower that was away for a moment needs no
  * snapshot.
  */
 const KEPT_LOG_BYTES = 8 * 1024 * 1024;
+/** How much of the log stays in memory. Followers that lack older entries get them from the disk. */
+const LOADED_LOG_BYTES = 2 * 1024 * 1024;
 const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 const MAX_INFLIGHT_APPENDS = 32;
 const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
@@ -53,6 +55,7 @@ export function replicaOptions(
       electionTimeoutMs: config.electionTimeoutMs,
       maxAppendBytes: MAX_APPEND_BYTES,
       keptLogBytes: KEPT_LOG_BYTES,
+      loadedLogBytes: LOADED_LOG_BYTES,
       maxInflightAppends: MAX_INFLIGHT_APPENDS,
       maxInflightBytes: MAX_INFLIGHT_BYTES,
       clockOrigin: 1 + Math.floor(platform.random() * MAX_CLOCK_ORIGIN),

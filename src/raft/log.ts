@@ -6,9 +6,12 @@
  * The log also knows how far it is durable. A server that acknowledges entries beyond that point promises what a power
  * cut can take back.
  *
+ * Old entries that are durable and applied are unloaded (`entry_list.ts`): they are still in the log, and whoever wants
+ * their data reads it from the disk.
+ *
  * @module
  */
-import { EntryList } from "./entry_list.ts";
+import { ENTRY_OVERHEAD_BYTES, EntryList } from "./entry_list.ts";
 import { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
 import type { Entry, LogPosition } from "./types.ts";
 
@@ -50,6 +53,11 @@ export class RaftLog {
     return this.#durableIndex;
   }
 
+  /** The entries after this one are in memory. */
+  get loadedAfter(): number {
+    return this.#indexBefore(this.#entries.unloadedCount);
+  }
+
   /** The term of the entry at `index`: 0 at index 0, undefined beyond the end and before the base. */
   termAt(index: number): number | undefined {
     if (index === 0) return 0;
@@ -58,7 +66,7 @@ export class RaftLog {
     return this.#isHeld(index) ? this.#entries.termAt(this.#entries.placeOf(index)) : undefined;
   }
 
-  /** The entry that has `index`: it may be a batch that has others too. */
+  /** The entry that has `index`: it may be a batch that has others too. Undefined if it is not loaded. */
   entryAt(index: number): Entry | undefined {
     return this.#isHeld(index) ? this.#entries.at(this.#entries.placeOf(index)) : undefined;
   }
@@ -70,11 +78,10 @@ export class RaftLog {
 
   /** The last index up to `upTo` at which an entry ends. */
   endUpTo(upTo: number): number {
-    const entry = this.entryAt(upTo);
-    return entry === undefined || lastIndexOf(entry) <= upTo ? upTo : entry.index - 1;
+    return this.beginningOf(upTo + 1) - 1;
   }
 
-  /** The entries that have an index after `after`, up to `upTo`: those of them that are held. */
+  /** The entries that have an index after `after`, up to `upTo`: those of them that are loaded. */
   slice(after: number, upTo: number): Entry[] {
     const first = Math.max(after, this.#base.index) + 1;
     const last = Math.min(upTo, this.#lastIndex);
@@ -83,23 +90,27 @@ export class RaftLog {
   }
 
   /**
-   * The entries from `from` on, as many as fit into `maxBytes` of data; the first one always does.
+   * How far the entries from `from` on reach that fit into `maxBytes` of data, and how many bytes they have. The first
+   * one always fits. All of them are loaded, or none.
    *
-   * @throws RangeError for an entry that is not held any more
+   * @throws RangeError for an entry that is not held
    */
-  sliceOfBytes(from: number, maxBytes: number, maxEntries: number): Entry[] {
-    if (from <= this.#base.index) {
-      throw new RangeError(`entry ${from} is not held: the log begins after ${this.#base.index}`);
+  spanOfBytes(from: number, maxBytes: number, maxEntries: number): { upTo: number; bytes: number } {
+    if (!this.#isHeld(from)) {
+      throw new RangeError(
+        `entry ${from} is not held: the log has ${this.#base.index + 1} to ${this.#lastIndex}`,
+      );
     }
-    const start = from > this.#lastIndex ? this.#entries.length : this.#entries.placeOf(from);
-    let end = start;
-    let bytes = 0;
-    while (end < this.#entries.length && end - start < maxEntries) {
-      bytes += this.#entries.dataBytesAt(end);
-      if (bytes > maxBytes && end > start) break;
-      end++;
-    }
-    return this.#entries.slice(start, end);
+    const entries = this.#entries;
+    const start = entries.placeOf(from);
+    const limit = Math.min(
+      start + maxEntries,
+      start < entries.unloadedCount ? entries.unloadedCount : entries.length,
+    );
+    let end = start + 1;
+    let bytes = entries.dataBytesAt(start);
+    while (end < limit && bytes + entries.dataBytesAt(end) <= maxBytes) bytes += entries.dataBytesAt(end++);
+    return { upTo: this.#indexBefore(end), bytes };
   }
 
   append(entry: Entry): void {
@@ -124,6 +135,15 @@ export class RaftLog {
   /** Notes that the log as it is now is durable up to `index`. */
   markDurable(index: number): void {
     this.#durableIndex = Math.max(this.#durableIndex, index);
+  }
+
+  /** Unloads the oldest entries until the others take at most `maxBytes`: only durable ones, and none after `upTo`. */
+  unload(maxBytes: number, upTo: number): void {
+    const entries = this.#entries;
+    const last = Math.min(upTo, this.#durableIndex);
+    while (entries.loadedBytes > maxBytes && this.#indexBefore(entries.unloadedCount + 1) <= last) {
+      entries.unloadOldest();
+    }
   }
 
   /** Lets go of the entries up to `upTo`, where one ends and which a snapshot stands for. */
@@ -176,10 +196,12 @@ export class RaftLog {
     return this.termAt(index) === term ? index : 0;
   }
 
+  /** Where the entries before `place` end. */
+  #indexBefore(place: number): number {
+    return place < this.#entries.length ? (this.#entries.indexAt(place) ?? 1) - 1 : this.#lastIndex;
+  }
+
   #isHeld(index: number): boolean {
     return index > this.#base.index && index <= this.#lastIndex;
   }
 }
-
-/** About what an entry takes in memory besides its data: less where it shares a piece of memory with others. */
-const ENTRY_OVERHEAD_BYTES = 128;

@@ -71,6 +71,7 @@ function malformationOfEntries(request: AppendEntriesRequest, codec: MembershipC
       return `the members of entry ${entry.index} cannot be read`;
     }
     const { count = 1 } = entry;
+    if (count > 1 && entry.kind !== "command") return `entry ${entry.index} is a batch, and has no commands`;
     // Its commands could not be taken apart, and its indexes would be those of others.
     if (count > 1 && count > entry.data.length) {
       return `entry ${entry.index} of ${entry.data.length} B cannot hold ${count} commands`;

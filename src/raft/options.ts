@@ -21,8 +21,10 @@ export interface RaftOptions {
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   /** The most bytes of entry data in one AppendEntriesRequest (one entry may exceed it alone). */
   readonly maxAppendBytes: number;
-  /** The most bytes of entries that are kept in memory for slow followers though a snapshot stands for them. */
+  /** The most bytes of entries that are kept for slow followers though a snapshot stands for them. */
   readonly keptLogBytes: number;
+  /** How many bytes of the newest entries stay in memory when they are durable and applied. By default all do. */
+  readonly loadedLogBytes?: number;
   /** The most AppendEntriesRequests with entries that may be unanswered at one follower, and the most bytes in them. */
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;

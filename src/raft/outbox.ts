@@ -23,7 +23,8 @@ import type {
   Transferred,
 } from "./types.ts";
 
-interface Promised extends Outgoing {
+interface Promised {
+  readonly outgoing: Outgoing;
   /** May leave when this persist is durable. */
   readonly sequence: number;
 }
@@ -86,7 +87,7 @@ export class Outbox {
 
   #sendWhenDurable(outgoing: Outgoing, sequence: number): void {
     if (sequence <= this.#durable) this.#messages.push(outgoing);
-    else this.#promised.push({ ...outgoing, sequence });
+    else this.#promised.push({ outgoing, sequence });
   }
 
   /** The hard state has changed. */
@@ -149,14 +150,17 @@ export class Outbox {
   release(sequence: number): { messages: Outgoing[]; durableIndex: number } {
     // A report of a write that was never handed out would release messages that are not durable.
     this.#durable = Math.max(this.#durable, Math.min(sequence, this.#handedOut));
-    const isDurable = (item: { readonly sequence: number }) => item.sequence <= this.#durable;
-    let messages: Outgoing[] = NONE;
-    if (this.#promised.length > 0) {
-      messages = this.#promised.filter(isDurable).map(({ to, message }) => ({ to, message }));
-      this.#promised = this.#promised.filter((promised) => !isDurable(promised));
+    const messages: Outgoing[] = [];
+    const waiting: Promised[] = [];
+    for (const promised of this.#promised) {
+      if (promised.sequence <= this.#durable) messages.push(promised.outgoing);
+      else waiting.push(promised);
     }
-    const durableIndex = this.#writing.findLast(isDurable)?.upTo ?? 0;
-    if (this.#writing.length > 0) this.#writing = this.#writing.filter((writing) => !isDurable(writing));
+    this.#promised = waiting;
+    let durableIndex = 0;
+    while ((this.#writing[0]?.sequence ?? Infinity) <= this.#durable) {
+      durableIndex = this.#writing.shift()?.upTo ?? 0;
+    }
     return { messages, durableIndex };
   }
 
@@ -199,12 +203,11 @@ export class Outbox {
     const isNews = committed > this.#recordedCommit;
     if (!this.#hasUnwritten() && !(isNews && isCommitDue)) return undefined;
     const sequence = ++this.#handedOut;
-    const persist = {
-      sequence,
-      hardState: this.#hardState,
-      entries: this.#entries,
-      ...(isNews ? { commitIndex: committed } : {}),
-    };
+    const hardState = this.#hardState;
+    const entries = this.#entries;
+    const persist = isNews
+      ? { sequence, hardState, entries, commitIndex: committed }
+      : { sequence, hardState, entries };
     this.#recordedCommit = Math.max(this.#recordedCommit, committed);
     const last = this.#entries[this.#entries.length - 1];
     if (last !== undefined) this.#writing.push({ sequence, upTo: lastIndexOf(last) });

@@ -35,6 +35,8 @@ export interface Progress {
   readRound: number;
   /** When the follower was last heard from. */
   heardMs: number;
+  /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
+  askedMs: number;
   /** Of its clock. */
   readonly readings: Readings;
   /**
@@ -97,6 +99,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     transfer: undefined,
     readRound: 0,
     heardMs: nowMs,
+    askedMs: nowMs,
     readings: newReadings(),
     sinceRound,
     doubt: undefined,

@@ -47,17 +47,26 @@ export function handlePropose(state: ServerState, proposals: readonly Proposal[]
     const term = state.currentTerm;
     const headers = isFirst ? takeStamp(state).headers : undefined;
     isFirst = false;
-    state.appendEntry(
-      headers === undefined
-        ? withCount({ index, term, kind: "command", data }, count)
-        : withCount({ index, term, kind: "command", headers, data }, count),
-    );
+    state.appendEntry(entryOf(index, term, count, headers, data));
     state.outbox.accept({ token, index, term });
   }
 }
 
-function withCount(entry: Entry, count: number | undefined): Entry {
-  return count === undefined ? entry : { ...entry, count };
+/** Field by field: an object that is spread into another costs several times as much. */
+function entryOf(
+  index: number,
+  term: number,
+  count: number | undefined,
+  headers: Uint8Array | undefined,
+  data: Uint8Array,
+): Entry {
+  const kind = "command";
+  if (count === undefined) {
+    return headers === undefined ? { index, term, kind, data } : { index, term, kind, headers, data };
+  }
+  return headers === undefined
+    ? { index, term, kind, count, data }
+    : { index, term, kind, count, headers, data };
 }
 
 /** Something is due in the state machine, which knows the time only from the log. */
@@ -66,11 +75,16 @@ export function handleLogTime(state: ServerState): void {
   appendNoop(state, takeStamp(state));
 }
 
-/** Steps down when no quorum has been heard from: another leader serves the clients better (thesis, 6.2). */
+/**
+ * Steps down when no quorum has been heard from: another leader serves the clients better (thesis, 6.2). Silence counts
+ * from the question. A leader at rest asks seldom, and from the last answer a short stall would be enough to depose it.
+ */
 export function checkQuorum(state: ServerState, leader: Leader): void {
   const since = state.nowMs - state.options.electionTimeoutMs.max;
   let heard = state.isVoter ? 1 : 0;
-  for (const [node, { heardMs }] of leader.progress) if (heardMs >= since && state.isCounted(node)) heard++;
+  for (const [node, { heardMs, askedMs }] of leader.progress) {
+    if (Math.max(heardMs, askedMs) >= since && state.isCounted(node)) heard++;
+  }
   if (heard < state.quorum) {
     becomeFollower(
       state,

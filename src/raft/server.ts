@@ -5,7 +5,7 @@
  * the same outputs, so a real node and a simulated one do the same. The replica around the server has these
  * duties, in this order, after every batch of inputs and until `ready()` has nothing more to say:
  *
- * 1. send `messages`;
+ * 1. send `messages`, with the entries from the disk that they ask for;
  * 2. write and sync `persist`, then `step({ kind: "persisted", sequence })`;
  * 3. apply `committed`, then `step({ kind: "applied", upTo })`;
  * 4. answer `reads` from the state machine, and tell those in `refused`;
@@ -55,10 +55,12 @@ import {
 import {
   flushSnapshots,
   handleChunkStored,
+  handleEntriesUnreadable,
   handleInstallSnapshotRequest,
   handleInstallSnapshotResponse,
   handleSnapshotInstalled,
   handleSnapshotTaken,
+  oldestTransfer,
   resendChunks,
 } from "./snapshots.ts";
 import { handleNewState } from "./role_wishes.ts";
@@ -156,6 +158,9 @@ export class RaftServer {
       case "snapshotTaken":
         handleSnapshotTaken(state, input.index);
         break;
+      case "entriesUnreadable":
+        handleEntriesUnreadable(state, input.upTo);
+        break;
       case "chunkStored":
         handleChunkStored(state, input.from, input.lastIncludedIndex, input.nextOffset);
         break;
@@ -213,6 +218,11 @@ export class RaftServer {
   /** The newest configuration that is known here to be committed; index 0 for that of the beginning. */
   get committedConfiguration(): Configuration {
     return this.#state.committedConfiguration;
+  }
+
+  /** A follower will want the entries after this one, also if a snapshot stands for them; else `Infinity`. */
+  get wantedAfter(): number {
+    return oldestTransfer(this.#state);
   }
 
   /** What is committed and on the disk too; 0 for a server that takes no part. */
@@ -287,6 +297,7 @@ export class RaftServer {
     state.nowMs += ranMs;
     state.steadyMs += passedMs;
     state.clocks.ranMs += Math.min(ranMs, passedMs);
+    state.log.unload(state.options.loadedLogBytes ?? Infinity, state.lastApplied);
     if (stoodStillMs > 0) maybeWaitForLeader(state);
     if (state.role.name === "leader") {
       readOwnClock(state, state.role);

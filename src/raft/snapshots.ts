@@ -40,10 +40,16 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
   state.configurations.compact(state.log.base.index);
 }
 
+/** The disk no longer gives the entries up to `upTo`. Who lacks those that the snapshot stands for is sent that. */
+export function handleEntriesUnreadable(state: ServerState, upTo: number): void {
+  state.log.compact(Math.min(upTo, state.snapshot.index));
+  state.configurations.compact(state.log.base.index);
+}
+
 /**
  * A follower that is being sent a snapshot will want the entries after it; but not if the transfer makes no progress.
  */
-function oldestTransfer(state: ServerState): number {
+export function oldestTransfer(state: ServerState): number {
   if (state.role.name !== "leader") return Infinity;
   const indexes = [...state.role.progress.values()].map(({ transfer }) =>
     transfer === undefined || isStalled(state, transfer) ? Infinity : transfer.index
@@ -56,7 +62,7 @@ function isStalled(state: ServerState, transfer: SnapshotTransfer): boolean {
   return state.nowMs - transfer.progressMs > STALLED_AFTER_TIMEOUTS * state.options.electionTimeoutMs.max;
 }
 
-/** In election timeouts: long enough for a slow link, short enough for memory. */
+/** In election timeouts: long enough for a slow link, short enough for the disk. */
 const STALLED_AFTER_TIMEOUTS = 20;
 /** The longest wait for the answer to a piece, in election timeouts. */
 const LONGEST_WAIT_TIMEOUTS = 10;

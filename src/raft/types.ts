@@ -175,6 +175,8 @@ export type Input =
   | { readonly kind: "applied"; readonly upTo: number; readonly stateHashes?: readonly number[] }
   /** A snapshot of the state after this index, which is applied, is durable: the log may begin after it. */
   | { readonly kind: "snapshotTaken"; readonly index: number }
+  /** Unloaded entries up to this one could not be read from the disk. Their message was not sent. */
+  | { readonly kind: "entriesUnreadable"; readonly upTo: number }
   /** Of the snapshot that `from` sends, so many bytes have arrived. */
   | {
     readonly kind: "chunkStored";
@@ -211,6 +213,11 @@ export interface Persist {
 export interface Outgoing {
   readonly to: NodeId;
   readonly message: PeerMessage;
+  /**
+   * Set for an AppendEntriesRequest whose entries are not in memory. Whoever sends it reads those after its `prevLogIndex`,
+   * up to this one, from the disk, and puts them in.
+   */
+  readonly unloadedUpTo?: number;
 }
 
 /**

@@ -23,7 +23,10 @@ export interface RaftView {
   readonly snapshot: LogPosition;
   /** Which life of the node this is (`lives.ts`). */
   readonly life: number;
-  readonly log: Pick<RaftLog, "base" | "termAt" | "entryAt" | "slice" | "lastIndex" | "durableIndex">;
+  readonly log: Pick<
+    RaftLog,
+    "base" | "termAt" | "entryAt" | "slice" | "lastIndex" | "durableIndex" | "loadedAfter" | "spanOfBytes"
+  >;
   /** The members, committed or not; and as far as that is known to be committed. */
   readonly configuration: Configuration;
   readonly committedConfiguration: Configuration;

@@ -11,5 +11,7 @@ export type ReplicaEvent =
   | { readonly kind: "snapshotFailed"; readonly reason: string }
   /** A snapshot that was not what its sender had announced, or for which there is no room. */
   | { readonly kind: "snapshotRefused"; readonly from: NodeId; readonly reason: string }
+  /** Old entries that a follower lacks could not be read back. */
+  | { readonly kind: "logUnreadable"; readonly reason: string }
   /** The disk is full, and why it is thought so; or, without that, has room again. */
   | { readonly kind: "diskFull"; readonly detail: string | undefined };

@@ -3,7 +3,8 @@
  *
  * @module
  */
-export { Replica, type ReplicaOptions, type ReplicaOutput } from "./replica.ts";
+export { Replica } from "./replica.ts";
+export type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
 export { DivergedError, MembersError, type ReplicaErrorCode } from "./errors.ts";
 export type { ReplicaEvent } from "./events.ts";
 export type { ReplicaRequest } from "./asked.ts";

@@ -14,86 +14,39 @@
  *
  * @module
  */
-import {
-  type ClientResponse,
-  type ClientResponseOf,
-  encodeTimeStamp,
-  type Entry,
-  type PeerMessage,
-} from "../../packraft/mod.ts";
-import { OutdatedProgramError, type ReplicatedState, type WriteResult } from "../machine/mod.ts";
+import { type ClientResponseOf, encodeTimeStamp, type Entry, type PeerMessage } from "../../packraft/mod.ts";
+import { OutdatedProgramError, type ReplicatedState } from "../machine/mod.ts";
 import {
   type ChunkToStore,
   type LogPosition,
   type MemberAddress,
   type NodeId,
-  type RaftOptions,
   RaftServer,
   type RaftView,
   type Ready,
   type Speaker,
   type WishedRole,
 } from "../raft/mod.ts";
-import type { DurableStorage } from "../storage/durable_storage.ts";
+import type { EntriesRead } from "../storage/durable_storage.ts";
 import type { ReplicaRequest } from "./asked.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { DivergedError } from "./errors.ts";
 import type { ReplicaEvent } from "./events.ts";
 import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
-import type { NewsStream } from "./news_stream.ts";
 import { Requests } from "./requests.ts";
 import { type HostFacts, shuttingDown } from "./responses.ts";
 import { SnapshotReceiving, SnapshotSending } from "./snapshot_transfer.ts";
 import { SnapshotWork } from "./snapshot_work.ts";
 import { Succession, successorIn } from "./succession.ts";
+import type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
 import { TimePassing } from "./time_passing.ts";
+import { wholeMessageOf } from "./unloaded_entries.ts";
 import type { WaitingRequest } from "./waiting_writes.ts";
 
 /** So many entries take some ten milliseconds, where no clock is asked; then whatever else has arrived has its turn. */
 const MAX_APPLIED_PER_FLUSH = 4_096;
 
-export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState> {
-  /** `configuration` is that of the beginning, or a later one that is known to be committed. */
-  readonly raft: RaftOptions;
-  readonly storage: DurableStorage;
-  /** What a node that wants to join is told, to be sure that it is the right one. */
-  readonly clusterId: string;
-  /** The state machine with all that stands around it, as the storage has restored it. */
-  readonly store: State;
-  /** The most requests that may be under way; more are refused as `busy`. */
-  readonly maxPendingRequests: number;
-  /** The most batches of writes that may be on their way to a majority; what comes meanwhile makes the next one. */
-  readonly maxUncommittedBatches: number;
-  /** The least growth of the log after which a snapshot is taken, in bytes. */
-  readonly snapshotAfterBytes: number;
-  /** How many bytes of a snapshot go into one message to another node. */
-  readonly snapshotChunkBytes: number;
-  /** For those who ask how the node is; a replica in a simulator has no machine of its own. */
-  readonly hostFacts?: () => HostFacts;
-}
-
 const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
-
-/** What a replica wants done. Called from within its own methods: implementations must not call back into it. */
-export interface ReplicaOutput<Asker> {
-  send(to: NodeId, message: PeerMessage): void;
-  /** The answer to whoever asked: an array with one response, or the pages of a long answer, to be taken as wanted. */
-  answer(asker: Asker, responses: Iterable<ClientResponse>): void;
-  /**
-   * Whoever has asked to be told what happens is told by taking it from `news`, until one of both ends it. Where that cannot
-   * be done he is told at once that it is over.
-   */
-  subscribed?(asker: Asker, news: NewsStream): void;
-  tell(event: ReplicaEvent): void;
-  /** All answers of the moment have been given: they may leave while this node writes to its disk. */
-  answered?(): void;
-  /** Whether what can wait should wait for the next call: meanwhile this node hears nobody. */
-  isTurnLong?(): boolean;
-  /** What `entry` has at `index` has been applied, with its result if it is a command. */
-  applied?(entry: Entry, index: number, result: WriteResult | undefined): void;
-  /** The store was restored from a snapshot that another node sent. */
-  installed?(position: LogPosition): void;
-}
 
 /**
  * A replica. An `Asker` is whoever has asked for something, as the node knows him: handed back with the answer, and
@@ -171,6 +124,13 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#raft.view();
   }
 
+  /** The entries of the log that have an index after `after`, up to `upTo`, from the disk where they are not loaded. */
+  readEntries(after: number, upTo: number): EntriesRead {
+    const { log } = this.#raft.view();
+    const read = this.#options.storage.readEntries(after, Math.min(upTo, log.loadedAfter));
+    return "problem" in read ? read : { entries: [...read.entries, ...log.slice(after, upTo)] };
+  }
+
   /** The index of the newest configuration that is known here to be committed; 0 for that of the beginning. */
   get committedConfigurationIndex(): number {
     return this.#raft.committedConfiguration.index;
@@ -218,7 +178,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   work(): void {
     if (!this.#snapshots.isUnderWay) return;
-    const taken = this.#snapshots.slice(this.#nowMs);
+    const taken = this.#snapshots.slice(this.#nowMs, this.#raft.wantedAfter);
     if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
   }
 
@@ -339,7 +299,10 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   #begin(): Ready {
     const ready = this.#raft.ready();
     this.#requireSoundState(ready);
-    for (const { to, message } of ready.messages) this.#output.send(to, message);
+    for (const outgoing of ready.messages) {
+      const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
+      if (message !== undefined) this.#output.send(outgoing.to, message);
+    }
     if (ready.persist !== undefined) this.#batches.push(ready.persist);
     return ready;
   }
@@ -390,6 +353,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   // --------------------------------------------------------------------------------------- snapshots
+
+  readonly #replaceEntries = (upTo: number, reason: string): void => {
+    this.#output.tell({ kind: "logUnreadable", reason });
+    this.#snapshots.need(upTo);
+  };
 
   #sendChunks(ready: Ready): void {
     for (const chunk of ready.chunksToSend) {

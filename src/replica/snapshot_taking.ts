@@ -38,6 +38,8 @@ export class SnapshotTaking {
   /** The log that was left when the last snapshot was taken. */
   #leftBytes = 0;
   #notBeforeMs = -Infinity;
+  /** A snapshot has to stand for the entries up to this one, however short the log is. */
+  neededUpTo = 0;
 
   /** @param afterBytes the least growth of the log after which a snapshot is taken */
   constructor(storage: DurableStorage, store: ReplicatedState, afterBytes: number) {
@@ -53,6 +55,7 @@ export class SnapshotTaking {
   /** Whether the log has grown so much that it is time for a snapshot. */
   isDue(nowMs: number): boolean {
     if (this.#job !== undefined || nowMs < this.#notBeforeMs) return false;
+    if (this.neededUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
     const grownBytes = this.#storage.logBytes - this.#leftBytes;
     return grownBytes >= this.#afterBytes && grownBytes >= this.#store.approximateBytes;
   }
@@ -68,13 +71,13 @@ export class SnapshotTaking {
     }
   }
 
-  /** Goes on for a slice. */
-  slice(nowMs: number): SliceResult {
+  /** Goes on for a slice. If it is the last, the log after `wantedAfter` stays. */
+  slice(nowMs: number, wantedAfter: number): SliceResult {
     const job = this.#job;
     if (job === undefined) return { kind: "failed", reason: "none was begun" };
     try {
       if (this.#writeSlice(job)) return { kind: "more" };
-      const info = job.writer.finish();
+      const info = job.writer.finish(wantedAfter);
       this.#job = undefined;
       this.#leftBytes = this.#storage.logBytes;
       return { kind: "taken", info };

@@ -49,14 +49,19 @@ export class SnapshotWork<Asker> {
     if (!this.#taking.isUnderWay) this.#begin(nowMs);
   }
 
+  /** Sees to it that one stands for the entries up to `index` soon. They are applied. */
+  need(index: number): void {
+    this.#taking.neededUpTo = Math.max(this.#taking.neededUpTo, index);
+  }
+
   maybeBegin(nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
     if (this.#taking.isDue(nowMs) && lastApplied > (snapshot?.index ?? 0)) this.#begin(nowMs);
   }
 
   /** Does a slice of the work. Returns the snapshot if it is durable now. */
-  slice(nowMs: number): LogPosition | undefined {
-    const result = this.#taking.slice(nowMs);
+  slice(nowMs: number, wantedAfter: number): LogPosition | undefined {
+    const result = this.#taking.slice(nowMs, wantedAfter);
     switch (result.kind) {
       case "more":
         return undefined;

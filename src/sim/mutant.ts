@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
 import type { Platform } from "../node/platform.ts";
@@ -50,6 +50,8 @@ export interface MutantHooks {
   readonly persist?: (persist: Persist) => Persist;
   /** Whether this batch is reported as durable without a sync. */
   readonly skipsSync?: (persist: Persist) => boolean;
+  /** What a node believes to have read back from its log. */
+  readonly readBack?: (entries: readonly Entry[]) => readonly Entry[];
   /** What a restarted node believes to have recovered. */
   readonly recover?: (recovered: Recovered) => Recovered;
   /** Something done to a node right after it has (re)started. */

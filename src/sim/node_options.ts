@@ -70,6 +70,7 @@ export function replicaOptions(
       ...options.raft,
       maxAppendBytes: settings.maxAppendBytes,
       keptLogBytes: settings.keptLogBytes,
+      loadedLogBytes: settings.loadedLogBytes,
       maxInflightAppends: settings.maxInflightAppends,
       maxInflightBytes: settings.maxAppendBytes * 4,
       clockOrigin: mutant?.clocksBeginAlike ? 1 : life * CLOCKS_APART_MS,

@@ -98,6 +98,7 @@ const SETTINGS: Omit<Settings, "nodes"> = {
   snapshotAfterBytes: 1_000_000_000,
   snapshotChunkBytes: 1_000,
   keptLogBytes: 0,
+  loadedLogBytes: 1_000_000,
   hasBegun: true,
 };
 

@@ -76,6 +76,8 @@ export interface Settings {
   readonly snapshotAfterBytes: number;
   readonly snapshotChunkBytes: number;
   readonly keptLogBytes: number;
+  /** How much of the log stays in memory; the rest is read from the disk. */
+  readonly loadedLogBytes: number;
   /** Whether its nodes have been there before; if not, they have to find out that the cluster is new. */
   readonly hasBegun: boolean;
 }
@@ -166,6 +168,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
     },
     // Drawn apart, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),
+    loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,
     maxAppendBytes: random.pick([64, 1_000, 1_000_000]),
     maxInflightAppends: random.pick([1, 4, 64]),

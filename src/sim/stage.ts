@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { allSinglesOf, type ClientResponse } from "../../packraft/mod.ts";
+import { type ClientResponse } from "../../packraft/mod.ts";
 import type { NodeId, RaftView } from "../raft/mod.ts";
 import { planOf } from "./actions.ts";
 import type { SimClient } from "./client.ts";
@@ -366,7 +366,9 @@ export class Stage {
   /** The terms of a node's entries, in order. */
   terms(node: NodeId): number[] {
     const log = this.view(node)?.log;
-    return log === undefined ? [] : allSinglesOf(log.slice(0, log.lastIndex)).map((entry) => entry.term);
+    if (log === undefined) return [];
+    const first = log.base.index + 1;
+    return Array.from({ length: log.lastIndex + 1 - first }, (_, at) => log.termAt(first + at) ?? 0);
   }
 
   isUp(node: NodeId): boolean {

@@ -20,6 +20,13 @@ export class StageDirectories {
     this.#world.force({ kind: "backUp", node });
   }
 
+  /** Flips a bit in the middle of the oldest segment of a node's log. The node runs on, and knows nothing of it. */
+  rot(node: NodeId): void {
+    const { disk } = this.#world.machine(node);
+    const path = disk.paths().find((name) => name.includes("/log-")) ?? "";
+    disk.flipBit(path, (disk.durableBytes(path)?.length ?? 0) >>> 1);
+  }
+
   /** Stops a node and puts the copy back: over its files, as other files, or as an image that shows nothing. */
   putBack(node: NodeId, as: "files" | "copies" | "image"): void {
     this.#world.force({ kind: "putBack", node, as });

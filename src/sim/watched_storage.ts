@@ -37,6 +37,12 @@ export function watchedStorage(
       for (const persist of written) checker.onDurable(node, persist);
       written = [];
     },
+    readEntries: (after, upTo) => {
+      const read = storage.readEntries(after, upTo);
+      return "entries" in read && hooks.readBack !== undefined
+        ? { entries: hooks.readBack(read.entries) }
+        : read;
+    },
     beginSnapshot: (position) => {
       const writer = storage.beginSnapshot(position);
       return {
@@ -47,8 +53,8 @@ export function watchedStorage(
         write: (page) => writer.write(page),
         sync: () => writer.sync(),
         abort: () => writer.abort(),
-        finish: () => {
-          const info = writer.finish();
+        finish: (wantedAfter) => {
+          const info = writer.finish(wantedAfter);
           checker.onSnapshot(node, info.index);
           return info;
         },

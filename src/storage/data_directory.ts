@@ -18,6 +18,7 @@ import {
 import { DiskGuard } from "./disk_guard.ts";
 import type {
   DurableStorage,
+  EntriesRead,
   RestorableState,
   SnapshotInfo,
   SnapshotReader,
@@ -118,6 +119,10 @@ export class DataDirectory implements DurableStorage {
 
   sync(): void {
     this.#log.sync();
+  }
+
+  readEntries(after: number, upTo: number): EntriesRead {
+    return this.#log.readEntries(after, upTo);
   }
 
   nameCluster(clusterUid: string): void {

@@ -133,6 +133,7 @@ export function openDirectory(
       firstIndex: segment.header.firstIndex,
       bytes: log.segments[at + 1]?.header.previousBytes ?? segment.sizeBytes,
     })),
+    places: log.places,
     current: openCurrent(fileSystem, log, mustBegin),
     // Where there is no segment at all, the first one is lost, and its name is not used again.
     highestSequence: survey.segments.at(-1)?.sequence ?? 1,

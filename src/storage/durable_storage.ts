@@ -8,7 +8,7 @@
  * @module
  */
 import { MAX_PAGE_BYTES } from "../../packraft/limits.ts";
-import type { LogPosition, Persist, Recovered } from "../raft/types.ts";
+import type { Entry, LogPosition, Persist, Recovered } from "../raft/types.ts";
 
 export { MAX_PAGE_BYTES };
 
@@ -39,8 +39,11 @@ export interface SnapshotWriter {
   write(page: Uint8Array): void;
   /** Brings what was written to the disk, so that the last sync has little left to do. */
   sync(): void;
-  /** Makes it durable and the newest, and removes the segments of the log that it makes superfluous. */
-  finish(): SnapshotInfo;
+  /**
+   * Makes it durable and the newest, and removes the segments of the log that it makes superfluous. Those with entries
+   * after `wantedAfter` stay until the next snapshot.
+   */
+  finish(wantedAfter?: number): SnapshotInfo;
   /** Removes what was written. */
   abort(): void;
 }
@@ -72,6 +75,9 @@ export interface SnapshotReceiver {
   abort(): void;
 }
 
+/** Entries that were read back from the log, or why that could not be done. */
+export type EntriesRead = { readonly entries: readonly Entry[] } | { readonly problem: string };
+
 export interface DurableStorage {
   /** What was found at the start. It is for one taker: entries that both sides held on to would never be let go of. */
   takeRecovered(): Recovered;
@@ -84,6 +90,8 @@ export interface DurableStorage {
   append(persist: Persist): void;
   /** Makes all that was appended durable. @throws StorageIoError */
   sync(): void;
+  /** Reads the durable entries back that have an index after `after`, up to `upTo`. */
+  readEntries(after: number, upTo: number): EntriesRead;
   /** Says which cluster it is, as that is committed: in the header of every file that is made from now on. */
   nameCluster(clusterUid: string): void;
   /** How many bytes of log a restart would have to read. */

@@ -138,13 +138,15 @@ export class RecordFormat {
   /**
    * The header at `offset`, or undefined where there is no valid one. What a valid header says was written
    * by this segment's writer at this place; that it makes sense is still to be checked.
+   *
+   * @param base where in the file `bytes` begin
    */
-  readHeader(bytes: Uint8Array, view: DataView, offset: number): RecordHeader | undefined {
+  readHeader(bytes: Uint8Array, view: DataView, offset: number, base = 0): RecordHeader | undefined {
     if (offset + RECORD_HEADER_BYTES > bytes.length) return undefined;
     const word = view.getUint32(offset);
     if ((word & 0xffffff00) >>> 0 !== RECORD_MAGIC) return undefined;
     const crc = view.getUint32(offset + HEADER_CRC_OFFSET);
-    if (crc !== crc32(bytes, this.#seedAt(offset), offset, offset + HEADER_CRC_OFFSET)) {
+    if (crc !== crc32(bytes, this.#seedAt(base + offset), offset, offset + HEADER_CRC_OFFSET)) {
       return undefined;
     }
     return {
@@ -169,13 +171,13 @@ export class RecordFormat {
   }
 
   /** The body of an intact record as it was before it was whitened: shared with `bytes` where it can be. */
-  readBody(bytes: Uint8Array, offset: number, header: RecordHeader): Uint8Array {
+  readBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
     const start = offset + RECORD_HEADER_BYTES;
     const end = offset + recordBytes(header.bodyBytes);
     const body = bytes.subarray(start, start + header.bodyBytes);
-    if (!hasWhitened(offset, end)) return body;
+    if (!hasWhitened(base + offset, base + end)) return body;
     const copy = body.slice();
-    this.#whiten(copy, offset, end, start);
+    this.#whiten(copy, base + offset, base + end, base + start);
     return copy;
   }
 

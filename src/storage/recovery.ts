@@ -14,10 +14,11 @@
 import type { Entry, HardState, LogPosition } from "../raft/types.ts";
 import { type ChainedSegment, findChain } from "./segment_chain.ts";
 import type { SegmentFile } from "./directory_survey.ts";
+import { EntryPlaces } from "./entry_places.ts";
 import type { Damage } from "./errors.ts";
 import type { FileSystem } from "./file_system.ts";
 import { LogContent } from "./log_content.ts";
-import type { Mark } from "./log_format.ts";
+import { type Mark, RecordFormat } from "./log_format.ts";
 import { replaySegment, SegmentReader } from "./segment_reader.ts";
 import { segmentName } from "./segment_format.ts";
 
@@ -45,6 +46,8 @@ export interface RecoveredLog {
   readonly hasHardState: boolean;
   readonly base: LogPosition;
   readonly entries: readonly Entry[];
+  /** Where they are. */
+  readonly places: EntryPlaces;
   /** What was known when the last batch was written. */
   readonly mark: Mark;
   /** The segments that hold this, the oldest first. */
@@ -69,7 +72,8 @@ export function recoverLog(
   expectsLog: boolean,
 ): RecoveredLog {
   const chain = findChain(directory, files, snapshot.index);
-  const replayed = replayChain(fileSystem, chain.segments, snapshot);
+  const places = new EntryPlaces();
+  const replayed = replayChain(fileSystem, chain.segments, snapshot, places);
   const { content } = replayed;
   let found = replayed.found ?? (chain.break && { ...chain.break, offset: 0 });
   if (files.length === 0 && expectsLog) {
@@ -89,6 +93,7 @@ export function recoverLog(
     hasHardState: content.hasHardState,
     base: isUsable ? content.base : snapshot,
     entries: isUsable ? content.entries : [],
+    places: isUsable ? places : new EntryPlaces(),
     mark: content.mark,
     segments: isUsable ? replayed.segments : [],
     end: isUsable ? replayed.end : undefined,
@@ -110,6 +115,7 @@ function replayChain(
   fileSystem: FileSystem,
   chain: readonly ChainedSegment[],
   snapshot: LogPosition,
+  places: EntryPlaces,
 ): Replayed {
   const base = chain[0] === undefined ? snapshot : baseOf(chain[0]);
   const content = new LogContent(base);
@@ -122,9 +128,11 @@ function replayChain(
     }
     const bytes = fileSystem.read(segment.path);
     const next = chain[at + 1]?.header;
+    const format = new RecordFormat(segment.header.owner.directoryId.slice(), segment.sequence);
     const { endBytes, crc, fault } = replaySegment(
       new SegmentReader(bytes, segment.header, next?.previousBytes),
       content,
+      (entry, offset, end) => places.note(entry, segment.path, format, offset, end),
     );
     segments.push(segment);
     end = { segment, endBytes, crc, position: { index: content.lastIndex, term: content.lastTerm } };

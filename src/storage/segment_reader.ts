@@ -40,6 +40,7 @@
  *
  * @module
  */
+import type { Entry } from "../raft/types.ts";
 import { FILE_HEADER_BYTES, SECTOR_BYTES } from "./file_header.ts";
 import type { LogContent } from "./log_content.ts";
 import {
@@ -229,6 +230,7 @@ export class SegmentReader {
 export function replaySegment(
   reader: SegmentReader,
   content: LogContent,
+  onEntry?: (entry: Entry, offset: number, end: number) => void,
 ): { readonly endBytes: number; readonly crc: number; readonly fault: Fault | undefined } {
   for (;;) {
     const { offset: endBytes, crc } = reader;
@@ -237,6 +239,8 @@ export function replaySegment(
     if (record.kind === "fault") return { endBytes, crc, fault: record.fault };
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
+    const entry = record.type === RECORD_TYPE.entry ? content.entries.at(-1) : undefined;
+    if (entry !== undefined) onEntry?.(entry, record.offset, record.end);
   }
 }
 

@@ -56,7 +56,7 @@ export class SnapshotFiles {
     const writer = new SnapshotFileWriter(
       this.#settings,
       position,
-      (info, file) => this.#installWritten(info, file),
+      (...written) => this.#installWritten(...written),
       () => this.#isWriting = false,
     );
     this.#isWriting = true;
@@ -75,14 +75,14 @@ export class SnapshotFiles {
     return receiver;
   }
 
-  #installWritten(info: SnapshotInfo, file: UnfinishedFile): SnapshotInfo {
+  #installWritten(info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number): SnapshotInfo {
     // One that was received meanwhile stands for more.
     if (this.#newest !== undefined && this.#newest.index >= info.index) {
       file.discard();
       return this.#newest;
     }
     this.#publish(info, file);
-    this.#log.dropUpTo(info.index);
+    this.#log.dropUpTo(Math.min(info.index, wantedAfter));
     return info;
   }
 

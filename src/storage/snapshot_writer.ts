@@ -30,7 +30,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly position: LogPosition;
   readonly #file: UnfinishedFile;
   /** Makes the file, which is whole, the newest snapshot: or says which one is newer. */
-  readonly #install: (info: SnapshotInfo, file: UnfinishedFile) => SnapshotInfo;
+  readonly #install: (info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number) => SnapshotInfo;
   readonly #onEnd: () => void;
   readonly #buffer = new ByteWriter(FIRST_BUFFER_BYTES);
   #crc = 0;
@@ -40,7 +40,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   constructor(
     settings: SnapshotSettings,
     position: LogPosition,
-    install: (info: SnapshotInfo, file: UnfinishedFile) => SnapshotInfo,
+    install: (info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number) => SnapshotInfo,
     onEnd: () => void,
   ) {
     const { fileSystem, guard, directory, owner } = settings;
@@ -74,7 +74,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#file.sync();
   }
 
-  finish(): SnapshotInfo {
+  finish(wantedAfter = Infinity): SnapshotInfo {
     this.#requireOpen();
     this.#crc = beginPageCrc(0, this.#crc);
     this.#buffer.u32(0);
@@ -82,7 +82,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     this.#writtenBytes += 8;
     this.#flush();
     const info = { ...this.position, totalBytes: this.#writtenBytes, checksum: this.#crc };
-    const installed = this.#install(info, this.#file);
+    const installed = this.#install(info, this.#file, wantedAfter);
     this.#end();
     return installed;
   }

@@ -13,6 +13,8 @@ import { ByteWriter } from "../../packraft/byte_writer.ts";
 import { lastIndexOf } from "../raft/entry_span.ts";
 import type { HardState, LogPosition, Persist } from "../raft/types.ts";
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
+import type { EntriesRead } from "./durable_storage.ts";
+import { EntryPlaces } from "./entry_places.ts";
 import { StorageFullError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
@@ -62,6 +64,8 @@ export interface LogStart {
   readonly commitIndex: number;
   /** The segments before the current one, the oldest first. */
   readonly closed: readonly ClosedSegment[];
+  /** Where their entries are, and those of the current one. */
+  readonly places: EntryPlaces;
   /** Undefined if the log begins anew. */
   readonly current: OpenSegment | undefined;
   /** The highest sequence that any segment in the directory has. */
@@ -80,6 +84,7 @@ export class WriteAheadLog {
   #last: LogPosition;
   #closed: ClosedSegment[];
   #current: OpenSegment | undefined;
+  #places: EntryPlaces;
   #format: RecordFormat;
   #crc: number;
   #endBytes: number;
@@ -101,6 +106,7 @@ export class WriteAheadLog {
     this.#last = start.last;
     this.#closed = [...start.closed];
     this.#current = start.current;
+    this.#places = start.places;
     this.#format = new RecordFormat(settings.owner.directoryId, start.current?.sequence ?? 0);
     this.#crc = start.current?.crc ?? 0;
     this.#endBytes = start.current?.endBytes ?? 0;
@@ -171,6 +177,10 @@ export class WriteAheadLog {
     this.#syncedBytes = this.#endBytes;
   }
 
+  readEntries(after: number, upTo: number): EntriesRead {
+    return this.#places.read(this.#settings.fileSystem, after, upTo);
+  }
+
   /** Writes the time, and what is committed, if there is room for it. */
   markIfThereIsRoom(): void {
     try {
@@ -194,6 +204,7 @@ export class WriteAheadLog {
     if (this.#current !== undefined) this.#voided.push(this.#current.file.path);
     this.#current?.file.close();
     this.#closed = [];
+    this.#places = new EntryPlaces();
     this.#current = undefined;
     this.#crc = 0;
     this.#endBytes = 0;
@@ -217,7 +228,10 @@ export class WriteAheadLog {
     const followers = [...this.#closed.slice(1), this.#current];
     const kept = followers.findIndex((next) => next === undefined || next.firstIndex > index + 1);
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
-    for (const { path } of dropped) guard.removeIfPossible(() => fileSystem.remove(path));
+    for (const { path } of dropped) {
+      this.#places.forget(path);
+      guard.removeIfPossible(() => fileSystem.remove(path));
+    }
   }
 
   /**
@@ -264,8 +278,17 @@ export class WriteAheadLog {
     writer.reset();
     let crc = this.#format.writeMark(writer, this.#placeOf(this.#crc), this.#mark());
     if (hardState !== undefined) crc = this.#format.writeHardState(writer, this.#placeOf(crc), hardState);
-    for (const entry of entries) crc = this.#format.writeEntry(writer, this.#placeOf(crc), entry);
+    const offsets: number[] = [];
+    for (const entry of entries) {
+      offsets.push(this.#endBytes + writer.length);
+      crc = this.#format.writeEntry(writer, this.#placeOf(crc), entry);
+    }
     this.#write();
+    // Only now: a write that finds no room replaces nothing.
+    const path = this.#current?.file.path ?? "";
+    entries.forEach((entry, at) => {
+      this.#places.note(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
+    });
     this.#crc = crc;
     this.#hardState = hardState ?? this.#hardState;
     const last = entries[entries.length - 1];

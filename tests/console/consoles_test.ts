@@ -20,6 +20,7 @@ class Visited {
     const { replica } = new Fixture([1]);
     this.consoles = new Consoles({
       replica: {
+        readEntries: () => ({ entries: [] }),
         store: replica.store,
         hasWork: false,
         view: () => replica.view(),

@@ -143,7 +143,7 @@ Deno.test("a batch does what its commands do one by one: of several clients, rep
     for (const entry of entries) {
       state.apply(entry, (index, result) => trace.push([index, state.lastApplied, result, state.digest]));
     }
-    return [trace, [...state.snapshotPages()]];
+    return [trace, state.machine.runs, state.machine.last];
   };
   fc.assert(fc.property(commands, (commands) => {
     const singles = commands.map((data, at) => batchOf([data], at + 1));

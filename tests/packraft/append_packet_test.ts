@@ -3,7 +3,6 @@ import { concat } from "@std/bytes";
 import fc from "fast-check";
 import {
   appendPacket,
-  ByteArena,
   ByteWriter,
   crc32,
   encodePacket,
@@ -88,19 +87,6 @@ Deno.test("appendPacket() respects the limit of its writer where that is lower",
   assertEquals(writer.finish(), frame);
 });
 
-Deno.test("frozen entries that go to several followers are the same bytes for each", () => {
-  const entries = Object.freeze([entry(1), entry(2, new Uint8Array(300).fill(7))]);
-  const others = Object.freeze([entry(3)]);
-  for (const list of [entries, entries, others, entries, [...entries]]) {
-    assertEquals(encodePacket(append(list)), encodePacket(append([...list])));
-  }
-  const wrong = Object.freeze([entry(1), entry(-1)]);
-  for (let round = 0; round < 2; round++) {
-    assertThrows(() => encodePacket(append(wrong)), PackraftError, "entries: index: -1 is not");
-  }
-  assertEquals(encodePacket(append(entries)), encodePacket(append([...entries])));
-});
-
 Deno.test("entries in an array that can change are encoded as they are each time", () => {
   const entries = [entry(1)];
   const before = encodePacket(append(entries));
@@ -170,12 +156,4 @@ Deno.test("ByteWriter.truncate() forgets the end; zeros() overwrites what was th
   for (const [start, end] of [[0, 2], [1, 9], [0, 105], [3, 3]] as const) {
     assertEquals(writer.crc32(start, end, 77), crc32(bytes.subarray(start, end), 77));
   }
-});
-
-Deno.test("encodePacket() gives the same frames out of an arena, and none touches another", () => {
-  const arena = new ByteArena(1_024);
-  fc.assert(fc.property(fc.array(ANY_PACKET, { maxLength: 20 }), (packets) => {
-    const frames = packets.map((packet) => encodePacket(packet, arena));
-    assertEquals(frames, packets.map((packet) => encodePacket(packet)));
-  }));
 });

@@ -60,7 +60,7 @@ Deno.test("thesis §3.10: the successor is told to stand at once if it has every
   const leader = settledLeader();
   leader.transfer(7, 3);
   const ready = leader.settle();
-  assertEquals(sentOf(ready, "TimeoutNowRequest"), toEach([3], TIMEOUT_NOW));
+  assertEquals<unknown>(sentOf(ready, "TimeoutNowRequest"), toEach([3], TIMEOUT_NOW));
   assertEquals(eventsOf(ready, "transferBegun"), [{ kind: "transferBegun", to: 3 }]);
   assertEquals(leader.view.role, "leader", "until it hears of another");
 });

@@ -21,6 +21,7 @@ export function forgetfulStorage(hooks: StorageHooks = {}): DurableStorage {
     takeRecovered: () => NOTHING_RECOVERED,
     append: (persist) => hooks.append?.(persist),
     sync: () => hooks.sync?.(),
+    readEntries: () => ({ problem: "this storage remembers nothing" }),
     nameCluster: () => {},
     logBytes: 0,
     snapshot: undefined,

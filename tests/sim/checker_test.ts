@@ -56,6 +56,8 @@ function viewOf(
       slice: (after, upTo) => entries.slice(after, upTo),
       lastIndex: entries.length,
       durableIndex: entries.length,
+      loadedAfter: 0,
+      spanOfBytes: (from) => ({ upTo: from, bytes: 0 }),
     },
     progress: undefined,
     configuration: beginningOf(3),

@@ -193,6 +193,10 @@ function runHistory(seed: number, steps: readonly Step[]): void {
         possible = [newest()];
         reopen();
     }
+    const { log: all } = newest();
+    const after = Math.max(opened.storage.snapshot?.index ?? 0, seed % (all.length + 1));
+    const upTo = Math.max(after, all.length - seed % 2);
+    assertEquals(opened.storage.readEntries(after, upTo), { entries: all.slice(after, upTo) });
     assert(opened.storage.logBytes < 60_000, "superfluous segments go away");
   }
   disk.crash();

@@ -3,9 +3,13 @@
  *
  * @module
  */
+import { ByteArena } from "../../../packraft/mod.ts";
 import type { ByteStream, Proof, StreamUser } from "../../node/platform.ts";
 import { UnreadBytes } from "../../node/unread_bytes.ts";
 import type { Process } from "./process.ts";
+
+/** Memory for what was written: writers use their buffers again. */
+const ON_THEIR_WAY = new ByteArena();
 
 /** Carries what one end does to the other end. */
 export interface Way {
@@ -27,8 +31,6 @@ export class Stream implements ByteStream {
   other: Stream | undefined;
   /** Whether the speed of the reader at the other end limits writes at this end. */
   isPaced = false;
-  /** Whether the writer never changes its bytes afterwards, so that they need no copy. */
-  isGivenAway = false;
   /** Whether bytes on their way from here still count when they arrive. */
   isWanted: () => boolean = () => true;
   readonly process: Process;
@@ -68,7 +70,7 @@ export class Stream implements ByteStream {
   }
 
   write(bytes: Uint8Array): void {
-    this.way?.carry(this.isGivenAway ? bytes : bytes.slice());
+    this.way?.carry(ON_THEIR_WAY.copy(bytes));
     this.#isWriting = true;
     this.#writtenBytes += bytes.length;
     this.process.soon(this.#take);

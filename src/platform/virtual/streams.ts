@@ -128,7 +128,6 @@ export class Streams {
 
   readonly connectLoosely: Connect = (process, port, { opened }) => {
     const near = this.openLoosely(process, port);
-    near.isGivenAway = true; // what nodes send each other, for they alone connect like this
     process.soon(() => {
       if (near.isOpen) opened(near);
     });

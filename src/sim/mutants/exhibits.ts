@@ -52,6 +52,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "lost-write-answered": { scenario: "lost-write", breaks: "acknowledged-is-committed" },
   "odd-command-crashes": { scenario: "odd-commands", breaks: "no-crash" },
   "restart-commits-all": { scenario: "restart-with-a-tail", breaks: "committed-on-quorum" },
+  "read-back-unchecked": { scenario: "catch-up-from-disk", breaks: "log-matching" },
   "sync-lies": { scenario: "ack-before-fsync", breaks: "log-matching" },
   "tail-cut-too-far": { scenario: "torn-tail", breaks: "recovery-is-exact" },
   "vote-lost-at-restart": { scenario: "vote-amnesia", breaks: "recovery-is-exact" },

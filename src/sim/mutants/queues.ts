@@ -4,9 +4,15 @@
  *
  * @module
  */
-import { type ClientResponse, type Entry, singlesOf } from "../../../packraft/mod.ts";
+import { CLIENT_ID_BYTES, type ClientResponse, type Entry, singlesOf } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
-import { type Done, Sessions, type SessionWrite, type WriteResult } from "../../machine/mod.ts";
+import {
+  type Done,
+  type OnApplied,
+  Sessions,
+  type SessionWrite,
+  type WriteResult,
+} from "../../machine/mod.ts";
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./occasions.ts";
 
@@ -88,6 +94,16 @@ function readsOverTheLog(): MutantHooks {
   };
 }
 
+/** Takes all writes that follow each other in a batch for those of the client of the first. */
+class OneClientForEachBatch extends Store {
+  override apply(entry: Entry, onApplied?: OnApplied): WriteResult | undefined {
+    const own = { ...entry, data: entry.data.slice() };
+    const [first, ...others] = singlesOf(own);
+    for (const { data } of others) data.set(first?.data.subarray(0, CLIENT_ID_BYTES) ?? []);
+    return super.apply(own, onApplied);
+  }
+}
+
 const TOGETHER = { ...BUSY_CLIENTS, thinkMs: 10, safetyMs: 5_000 } as const;
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
@@ -148,6 +164,13 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     summary: "the next message is read into the memory in which the log has the last one",
     origin: "what keeping the bytes of a message as they came tempts to",
     hooks: readsOverTheLog,
+    settings: TOGETHER,
+  },
+  {
+    name: "one-session-for-a-batch",
+    summary: "the session is looked up once for a batch, though it has writes of several clients",
+    origin: "what applying a batch in one go tempts to",
+    hooks: () => ({ makeStore: () => new OneClientForEachBatch() }),
     settings: TOGETHER,
   },
   {

@@ -8,6 +8,20 @@ import type { Mutant } from "../mutant.ts";
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
+    name: "read-back-unchecked",
+    summary:
+      "old entries are sent as the disk gives them, with a flipped bit, and get a new checksum on their way",
+    origin: "a checksum that is checked only when a node starts",
+    hooks: () => ({
+      readBack: (entries) =>
+        entries.map((entry) => {
+          const { kind, data } = entry;
+          return kind === "command" ? { ...entry, data: data.with(-1, (data.at(-1) ?? 0) ^ 1) } : entry;
+        }),
+    }),
+    settings: { faults: { kill: 20, partition: 20 }, loadedLogBytes: 0, snapshotAfterBytes: 30_000 },
+  },
+  {
     name: "restart-commits-all",
     summary: "a restarted node treats all of its log as committed",
     origin: "drafty #6, chelseatroy #26",

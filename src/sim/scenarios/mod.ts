@@ -14,6 +14,7 @@ import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { TRANSFER_SCENARIOS } from "./transfers.ts";
+import { UNLOADED_SCENARIOS } from "./unloaded.ts";
 import { VOTE_SCENARIOS } from "./votes.ts";
 
 export { runScenario, type Scenario, type ScenarioResult, type ScenarioRunOptions } from "../scenario.ts";
@@ -25,6 +26,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
+  ...UNLOADED_SCENARIOS,
   ...NETWORK_SCENARIOS,
   ...MEMBER_SCENARIOS,
   ...TRANSFER_SCENARIOS,

@@ -203,6 +203,22 @@ Deno.test("thesis §6.2 a leader that hears from no majority for an election tim
   assertEquals(ready.refused, [{ token: 7, reason: "leadershipLost" }]);
 });
 
+Deno.test("thesis §6.2 a follower has a whole election timeout for its answer, however late it was asked", () => {
+  const leader = leaderOf([1, 2, 3], 2);
+  leader.wait(1);
+  leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 1 }));
+  let askedMs = Infinity;
+  while (leader.view.role === "leader") {
+    leader.wait(HEARTBEAT_MS);
+    const isAsked = leader.settle().messages.some(({ to, message }) =>
+      to === 2 && message.type === "AppendEntriesRequest" && message.readRound > 0
+    );
+    if (isAsked) askedMs = Math.min(askedMs, leader.nowMs);
+  }
+  const waitedMs = leader.nowMs - askedMs;
+  assertEquals([waitedMs > ELECTION_MAX_MS, waitedMs <= ELECTION_MAX_MS + HEARTBEAT_MS], [true, true]);
+});
+
 Deno.test("thesis §6.2 a leader that hears from a majority stays, whoever is missing", () => {
   const cluster = new TestCluster(5);
   cluster.elect(1);
