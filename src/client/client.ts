@@ -88,7 +88,7 @@ export class DraftyClient {
           value: valueBytes,
         }),
         this.#caller.limits(options),
-        ([response]) => resolve({ index: expected(response, "PutResponse").index }),
+        (responses) => resolve({ index: expected(responses[0], "PutResponse").index }),
         reject,
       );
     });

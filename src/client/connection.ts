@@ -24,11 +24,10 @@ import { PermissionError } from "./errors.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ByteStream, ClientPlatform, ServerAddress } from "./platform.ts";
 import { RequestTable } from "./request_table.ts";
+import { numberOfId, TransactionIds } from "./transaction_ids.ts";
 
 /** The transaction id of the greeting. Requests count from 1. */
 const HELLO_ID = "0";
-/** The number base of transaction ids. */
-const ID_RADIX = 36;
 /**
  * The size of the first read buffer; a read that fills it doubles it, up to the maximum. Many connections carry only
  * one answer.
@@ -89,6 +88,7 @@ export class Connection {
   readonly #cluster: MeantCluster;
   readonly #token: string | undefined;
   readonly #waiting = new RequestTable<Waiting>();
+  readonly #ids = new TransactionIds();
   readonly #connecting = new AbortController();
   readonly #startMs: number;
   readonly #unsent = new ByteWriter(FIRST_WRITE_BYTES);
@@ -154,7 +154,7 @@ export class Connection {
       return "";
     }
     const number = this.#lastNumber + 1;
-    const transactionId = number.toString(ID_RADIX);
+    const transactionId = this.#ids.idOf(number);
     appendPacket(this.#unsent, { family: "request", envelope: { transactionId }, message: request });
     this.#lastNumber = number;
     if (number === MANY_REQUESTS) this.#platform.expectMany?.();
@@ -175,7 +175,7 @@ export class Connection {
 
   /** Ends the news that the SubscribeRequest with this id asked for. */
   unsubscribe(subscription: string): void {
-    const waiting = this.#waiting.get(Number.parseInt(subscription, ID_RADIX));
+    const waiting = this.#waiting.get(numberOfId(subscription));
     if (waiting === undefined) return;
     this.#waiting.delete(waiting);
     waiting.settle({ kind: "answered", responses: [NO_MORE_NEWS] });
@@ -285,7 +285,7 @@ export class Connection {
       }
       return; // a refusal comes once more, as the answer to each request
     }
-    const waiting = this.#waiting.get(Number.parseInt(transactionId, ID_RADIX));
+    const waiting = this.#waiting.get(numberOfId(transactionId));
     if (waiting?.transactionId !== transactionId) return; // it came too late
     if (this.#isUidDue && this.#stream !== undefined) this.#maybeGreetAgain(this.#stream, response);
     if (response.type === "GetResponse") {
@@ -307,8 +307,9 @@ export class Connection {
     }
     this.#waiting.delete(waiting);
     // Pages before an answer of another kind do not belong to that answer.
-    const pages = isPage(response) ? waiting.pages ?? [] : [];
-    const responses = pages.length === 0 ? [response] : [...pages, response];
+    const responses = waiting.pages !== undefined && isPage(response)
+      ? [...waiting.pages, response]
+      : [response];
     waiting.settle({ kind: "answered", responses });
   }
 
@@ -319,7 +320,7 @@ export class Connection {
       this.#cancelSweep = undefined;
       this.#sweep(this.#platform.now());
       if (this.#waiting.size === 0 || this.#cancelSweep !== undefined) return;
-      const isForNews = this.#waiting.all().every(({ limitMs }) => limitMs === NEWS_SILENCE_MS);
+      const isForNews = this.#waiting.every(({ limitMs }) => limitMs === NEWS_SILENCE_MS);
       this.#scheduleSweep(isForNews ? NEWS_SWEEP_MS : SWEEP_MS);
       const nowMs = this.#platform.now();
       // If the node does not answer this, the connection has failed, and another one brings the news.
@@ -333,6 +334,8 @@ export class Connection {
     if (this.#stream === undefined && nowMs - this.#startMs >= this.#stallMs) {
       return this.#fail(`no connection in ${this.#stallMs} ms`);
     }
+    // No request can have waited too long for a word before its own time is up.
+    if (this.#waiting.every(({ expiresMs }) => expiresMs > nowMs)) return;
     for (const waiting of this.#waiting.all()) {
       // A node that is silent while an answer is due counts as stalled, so the other requests do not wait as long
       // again. But a request with a longer limit may use it.

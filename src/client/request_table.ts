@@ -53,6 +53,12 @@ export class RequestTable<Request extends Numbered> {
     this.#size = 0;
   }
 
+  /** Whether this holds for all that wait. */
+  every(holds: (request: Request) => boolean): boolean {
+    return this.#ring.every((request) => request === undefined || holds(request)) &&
+      [...this.#late.values()].every(holds);
+  }
+
   /** All that wait now, the oldest first. */
   all(): Request[] {
     const inRing = this.#ring.filter((request) => request !== undefined);

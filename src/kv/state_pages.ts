@@ -72,25 +72,21 @@ function* itemPages<Item>(
   items: Iterable<Item>,
   write: (writer: ByteWriter, item: Item) => void,
 ): Generator<Uint8Array> {
-  let writer: ByteWriter | undefined;
+  const writer = new ByteWriter();
   let count = 0;
-  const finished = (page: ByteWriter) => {
-    page.patchU32(0, count);
-    return page.finish();
+  const finished = () => {
+    writer.patchU32(0, count);
+    const page = writer.finish();
+    writer.reset();
+    count = 0;
+    return page;
   };
   for (const item of items) {
-    if (writer === undefined) {
-      writer = new ByteWriter(PAGE_BYTES + 4_096);
-      writer.u32(0);
-      count = 0;
-    }
+    if (count++ === 0) writer.u32(0); // how many they are, known later
     write(writer, item);
-    count++;
-    if (writer.length < PAGE_BYTES) continue;
-    yield finished(writer);
-    writer = undefined;
+    if (writer.length >= PAGE_BYTES) yield finished();
   }
-  if (writer !== undefined) yield finished(writer);
+  if (count > 0) yield finished();
 }
 
 function writePair(writer: ByteWriter, { bytes, version, encoding, end }: SeenPair): void {
