@@ -14,6 +14,11 @@ const LEAF_RECORDS = 512;
 const MERGED_RECORDS = 256;
 
 interface Leaf {
+  /**
+   * The keys of earlier leaves come before this, and no key of this leaf does, unless it is the first leaf. A copy: the
+   * way to the key of a record leads through three places in memory, and among a million none is in a cache.
+   */
+  readonly bound: Uint8Array;
   records: Uint32Array;
   count: number;
   /** How many captures had been made when `records` was created. */
@@ -111,25 +116,26 @@ export class KeyOrder {
   /** Adds a record whose key comes after all others. */
   append(record: number): void {
     const last = this.#leaves.at(-1);
-    const leaf = last !== undefined && last.count < LEAF_RECORDS ? last : this.#addLeaf(this.#leaves.length);
+    const leaf = last !== undefined && last.count < LEAF_RECORDS
+      ? last
+      : this.#addLeaf(this.#leaves.length, record);
     this.#own(leaf)[leaf.count++] = record;
   }
 
   /** Adds a record with this key. */
   add(record: number, bytes: Uint8Array, start: number, length: number): void {
-    let number = this.#leafOf(bytes, start, length);
+    const number = this.#leafOf(bytes, start, length);
     let leaf = this.#leaves[number];
     if (leaf === undefined) return this.append(record);
     let place = this.#placeIn(leaf, bytes, start, length);
     if (leaf.count === LEAF_RECORDS) {
       // When keys arrive in order, a full leaf stays full and a new one begins. If it were cut in half, both halves
       // would stay half empty.
-      const isLast = number === this.#leaves.length - 1 && place === leaf.count;
-      const next = this.#split(number, leaf, isLast ? LEAF_RECORDS : LEAF_RECORDS / 2);
-      if (place > leaf.count || isLast) {
+      if (number === this.#leaves.length - 1 && place === leaf.count) return this.append(record);
+      const next = this.#split(number, leaf, LEAF_RECORDS / 2);
+      if (place > leaf.count) {
         place -= leaf.count;
         leaf = next;
-        number++;
       }
     }
     const records = this.#own(leaf);
@@ -164,15 +170,17 @@ export class KeyOrder {
 
   /** Moves the records of a leaf from position `count` on to a new leaf after it. */
   #split(number: number, leaf: Leaf, count: number): Leaf {
-    const next = this.#addLeaf(number + 1);
+    const next = this.#addLeaf(number + 1, leaf.records[count] ?? 0);
     next.records.set(leaf.records.subarray(count, leaf.count));
     next.count = leaf.count - count;
     leaf.count = count;
     return next;
   }
 
-  #addLeaf(number: number): Leaf {
-    const leaf = { records: new Uint32Array(LEAF_RECORDS), count: 0, epoch: this.#epoch };
+  /** Adds an empty leaf that is to begin with the record `first`. */
+  #addLeaf(number: number, first: number): Leaf {
+    const bound = this.#records.keyOf(first).slice();
+    const leaf = { bound, records: new Uint32Array(LEAF_RECORDS), count: 0, epoch: this.#epoch };
     if (number === this.#leaves.length) this.#leaves.push(leaf);
     else this.#leaves.splice(number, 0, leaf);
     return leaf;
@@ -193,8 +201,8 @@ export class KeyOrder {
     let high = this.#leaves.length;
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
-      const first = this.#leaves[middle]?.records[0] ?? 0;
-      if (this.#records.compareKey(first, bytes, start, length) <= 0) low = middle;
+      const bound = this.#leaves[middle]?.bound;
+      if (bound !== undefined && isUpTo(bound, bytes, start, length)) low = middle;
       else high = middle;
     }
     return low;
@@ -211,4 +219,13 @@ export class KeyOrder {
     }
     return low;
   }
+}
+
+/** Whether `bound` is the key that `bytes` have at `start`, or comes before it. */
+function isUpTo(bound: Uint8Array, bytes: Uint8Array, start: number, length: number): boolean {
+  for (let i = 0; i < bound.length && i < length; i++) {
+    const difference = (bound[i] ?? 0) - (bytes[start + i] ?? 0);
+    if (difference !== 0) return difference < 0;
+  }
+  return bound.length <= length;
 }
