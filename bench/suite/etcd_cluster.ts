@@ -5,13 +5,11 @@
  */
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
+import { buildGo, goFlags, goProblem, outputOf, run, Workshop } from "./programs.ts";
 
 const HOST = "127.0.0.1";
 const IDS = [1, 2, 3];
 const ELECTION_LIMIT_MS = 30_000;
-/** Where Debian's golang-etcd-server-dev has its sources, which are no modules. */
-const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
-const LOAD_SOURCE = new URL("../etcd/main.go", import.meta.url).pathname;
 
 /** What the load program prints for a load. */
 export interface EtcdLoad {
@@ -25,11 +23,8 @@ export interface EtcdLoad {
 
 /** Why etcd cannot be measured here, or undefined where it can. */
 export async function etcdProblem(): Promise<string | undefined> {
-  for (const [program, flag] of [["etcd", "--version"], ["go", "version"]] as const) {
-    if (await outputOf(program, [flag]) === undefined) return `${program} is not installed`;
-  }
-  const listed = await outputOf("go", ["list", "go.etcd.io/etcd/clientv3"], GO_ENVIRONMENT);
-  return listed === undefined ? "the Go package go.etcd.io/etcd/clientv3 is not installed" : undefined;
+  if (await outputOf("etcd", ["--version"]) === undefined) return "etcd is not installed";
+  return await goProblem("go.etcd.io/etcd/clientv3");
 }
 
 /** How to ask for etcd's version: with its client, where that is installed. */
@@ -41,21 +36,16 @@ export async function etcdVersionCall(): Promise<readonly [string, string]> {
 
 /** Builds the program that loads etcd. */
 export async function buildEtcdLoad(path: string): Promise<void> {
-  const { success, stderr } = await new Deno.Command("go", {
-    args: ["build", "-o", path, LOAD_SOURCE],
-    env: GO_ENVIRONMENT,
-  }).output();
-  if (!success) throw new Error(`go build failed: ${new TextDecoder().decode(stderr)}`);
+  await buildGo("etcd", path);
 }
 
 export class EtcdCluster implements AsyncDisposable {
-  readonly #folder: string;
+  readonly #workshop = new Workshop();
   readonly #loadProgram: string;
   readonly #nodes: readonly { readonly port: number; readonly child: Deno.ChildProcess }[];
   #leader: { readonly port: number; readonly pid: number } | undefined;
 
   private constructor(loadProgram: string) {
-    this.#folder = Deno.makeTempDirSync({ prefix: "drafty-bench-etcd-" });
     this.#loadProgram = loadProgram;
     const ports = freePorts(HOST, IDS.length * 2);
     const addresses = IDS.map((id, at) => {
@@ -66,7 +56,7 @@ export class EtcdCluster implements AsyncDisposable {
     this.#nodes = addresses.map(({ id, peer, client, port }) => {
       const options = {
         "--name": `n${id}`,
-        "--data-dir": `${this.#folder}/${id}`,
+        "--data-dir": `${this.#workshop.folder}/${id}`,
         "--listen-client-urls": client,
         "--advertise-client-urls": client,
         "--listen-peer-urls": peer,
@@ -74,15 +64,8 @@ export class EtcdCluster implements AsyncDisposable {
         "--initial-cluster": initial,
         "--initial-cluster-state": "new",
       };
-      const child = new Deno.Command("etcd", {
-        args: Object.entries(options).flat(),
-        stdin: "null",
-        stdout: "null",
-        stderr: "null",
-      }).spawn();
-      return { port, child };
+      return { port, child: this.#workshop.start("etcd", Object.entries(options).flat()) };
     });
-    addEventListener("unload", this.#killAllNow);
   }
 
   /** A cluster that has a leader. */
@@ -118,20 +101,12 @@ export class EtcdCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    removeEventListener("unload", this.#killAllNow);
-    this.#killAllNow();
-    await Promise.all(this.#nodes.map(({ child }) => child.status));
-    await Deno.remove(this.#folder, { recursive: true });
+    await this.#workshop[Symbol.asyncDispose]();
   }
 
   async #run(options: Readonly<Record<string, string | number>>): Promise<string> {
     const all = { ...options, endpoints: `${HOST}:${this.#required().port}` };
-    const { success, stdout, stderr } = await new Deno.Command(this.#loadProgram, {
-      args: Object.entries(all).map(([name, value]) => `-${name}=${value}`),
-      stdin: "null",
-    }).output();
-    if (!success) throw new Error(`the load of etcd failed: ${new TextDecoder().decode(stderr)}`);
-    return new TextDecoder().decode(stdout);
+    return await run(this.#loadProgram, goFlags(all));
   }
 
   async #findLeader(): Promise<{ port: number; pid: number } | undefined> {
@@ -149,30 +124,5 @@ export class EtcdCluster implements AsyncDisposable {
   #required(): { readonly port: number; readonly pid: number } {
     if (this.#leader === undefined) throw new Error("etcd has no leader");
     return this.#leader;
-  }
-
-  readonly #killAllNow = (): void => {
-    for (const { child } of this.#nodes) {
-      try {
-        child.kill("SIGKILL");
-      } catch {
-        // It has ended.
-      }
-    }
-  };
-}
-
-/** What a program prints, or undefined where it is missing or fails. */
-async function outputOf(
-  program: string,
-  args: readonly string[],
-  env: Readonly<Record<string, string>> = {},
-): Promise<string | undefined> {
-  try {
-    const { success, stdout } = await new Deno.Command(program, { args: [...args], env }).output();
-    return success ? new TextDecoder().decode(stdout) : undefined;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
   }
 }

@@ -29,17 +29,18 @@ interface Workload {
   /** What is to be so many times etcd's. */
   readonly goalOf: "throughput" | "p50";
   readonly goal: Goal;
+  readonly p99Goal?: Goal;
 }
 
 const WORKLOADS: readonly Workload[] = [
-  { work: "put", inflight: 1, goalOf: "p50", goal: { atMost: 0.6 } },
-  { work: "put", inflight: 16, goalOf: "throughput", goal: { atLeast: 4 } },
-  { work: "put", inflight: 64, goalOf: "throughput", goal: { atLeast: 6 } },
-  { work: "put", inflight: 256, goalOf: "throughput", goal: { atLeast: 10 } },
-  { work: "get", inflight: 256, goalOf: "throughput", goal: { atLeast: 10 } },
+  { work: "put", inflight: 1, goalOf: "p50", goal: { atMost: 0.5 }, p99Goal: { atMost: 1 } },
+  { work: "put", inflight: 16, goalOf: "throughput", goal: { atLeast: 6 } },
+  { work: "put", inflight: 64, goalOf: "throughput", goal: { atLeast: 10 } },
+  { work: "put", inflight: 256, goalOf: "throughput", goal: { atLeast: 10 }, p99Goal: { atMost: 0.3 } },
+  { work: "get", inflight: 256, goalOf: "throughput", goal: { atLeast: 15 } },
 ];
-const MEMORY_GOAL: Goal = { atMost: 0.5 };
-const VERSION_GOAL: Goal = { atMost: 1.5 };
+const MEMORY_GOAL: Goal = { atMost: 0.6 };
+const VERSION_GOAL: Goal = { atMost: 1 };
 
 /** What was measured of one of the two. */
 interface Side {
@@ -111,7 +112,7 @@ async function compareVersions({ say }: Context): Promise<Figure[]> {
 }
 
 function comparisonOf(
-  { work, inflight, goalOf, goal }: Workload,
+  { work, inflight, goalOf, goal, p99Goal }: Workload,
   ours: Side["loads"][number] | undefined,
   theirs: Side["loads"][number] | undefined,
 ): Figure[] {
@@ -120,7 +121,7 @@ function comparisonOf(
   return [
     ...pairOf(`${name}, throughput`, "/s", ours?.perSecond, theirs?.perSecond, goals.throughput),
     ...pairOf(`${name}, p50`, "ms", ours?.p50Ms, theirs?.p50Ms, goals.p50),
-    ...pairOf(`${name}, p99`, "ms", ours?.p99Ms, theirs?.p99Ms),
+    ...pairOf(`${name}, p99`, "ms", ours?.p99Ms, theirs?.p99Ms, p99Goal),
   ];
 }
 

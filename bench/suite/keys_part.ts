@@ -10,7 +10,7 @@ import { type Context, type Figure, figuresOfLoad } from "./figures.ts";
 const FEW_KEYS = 1_000;
 const INFLIGHT = 256;
 /** Throughput with many keys, as a part of that with few. */
-const GOAL = { atLeast: 0.9 };
+const GOALS = { put: { atLeast: 0.95 }, get: { atLeast: 0.9 } };
 
 export async function measureKeys({ seconds, entries, say }: Context): Promise<Figure[]> {
   const figures: Figure[] = [];
@@ -34,7 +34,7 @@ export async function measureKeys({ seconds, entries, say }: Context): Promise<F
             name: `${work}: many keys / few`,
             value: load.perSecond / few,
             unit: "×",
-            goal: GOAL,
+            goal: GOALS[work],
           });}
       }
     });

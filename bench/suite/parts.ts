@@ -14,7 +14,10 @@ import { measureKeys } from "./keys_part.ts";
 import { measureLoads } from "./load_part.ts";
 import { measureMemory } from "./memory_part.ts";
 import { measureMicro } from "./micro_part.ts";
+import { measureNetwork } from "./network_part.ts";
 import { measureOneShot } from "./one_shot_part.ts";
+import { measurePeers, peersProblem } from "./peers_part.ts";
+import { goProblem } from "./programs.ts";
 import { measureRanges } from "./ranges_part.ts";
 import { measureRestarts } from "./recovery_part.ts";
 import { measureSimulator } from "./sim_part.ts";
@@ -25,6 +28,18 @@ import { measureVersion } from "./version_part.ts";
 export const PARTS: readonly Part[] = [
   { name: "load", says: "put and get, 1 to 1,024 in flight", run: measureLoads },
   { name: "floor", says: "puts beside processes that only send, sync and answer", run: measureFloor },
+  {
+    name: "network",
+    says: "puts with 0.5 and 5 ms between the nodes",
+    problem: goProblem,
+    run: measureNetwork,
+  },
+  {
+    name: "peers",
+    says: "puts, 256 in flight, beside other stores",
+    problem: peersProblem,
+    run: measurePeers,
+  },
   { name: "tls", says: "puts and gets with TLS beside the same without, in turns", run: measureTls },
   { name: "one-shot", says: "clients that connect for each request", run: measureOneShot },
   { name: "values", says: "values of 128 B to 64 KiB", run: measureValues },

@@ -13,8 +13,9 @@ const PARTS = ["a", "b", "d"];
 const BEFORE = "puts before a snapshot: p99";
 const DURING = "puts during a snapshot on all nodes: p99";
 const GOALS: Readonly<Record<string, Goal>> = {
-  "restart of a follower from the log: first ping": { atMost: 5_000 },
-  "restart of a follower from the snapshot: first ping": { atMost: 1_000 },
+  "restart of a follower from the log: first ping": { atMost: 3_000 },
+  "restart of a follower from the log: all applied": { atMost: 5_000 },
+  "restart of a follower from the snapshot: first ping": { atMost: 800 },
 };
 
 export async function measureRestarts({ entries, say }: Context): Promise<Figure[]> {

@@ -6,7 +6,7 @@
 import { selfCommandOf } from "../self_command.ts";
 import type { Context, Figure } from "./figures.ts";
 
-const GOAL = { atLeast: 1_000 };
+const GOAL = { atLeast: 1_500 };
 
 export async function measureSimulator({ seeds, say }: Context): Promise<Figure[]> {
   say(`${seeds} seeds`);

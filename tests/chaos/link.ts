@@ -69,6 +69,7 @@ export class Link {
   }
 
   close(): void {
+    if (this.#isClosed) return;
     this.#isClosed = true;
     this.#listener.close();
     this.#closeConnections();
