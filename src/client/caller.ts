@@ -34,6 +34,13 @@ export interface CallerOptions {
   readonly platform: ClientPlatform;
 }
 
+/** Hears how a call has ended: one of the two is called, once. */
+export interface CallUser {
+  /** With the whole answer of one node. */
+  answered(responses: readonly ClientResponse[]): void;
+  failed(error: unknown): void;
+}
+
 export class Caller {
   readonly #options: CallerOptions;
   readonly #platform: ClientPlatform;
@@ -71,35 +78,24 @@ export class Caller {
     return this.#limits;
   }
 
-  /**
-   * Sends a request, in as many attempts as it needs. Calls one of the two functions once: `answered` with the whole
-   * answer of one node, or `failed`.
-   */
-  call(
-    request: ClientRequest,
-    limits: CallLimits,
-    answered: (responses: readonly ClientResponse[]) => void,
-    failed: (error: unknown) => void,
-  ): void {
+  /** Sends a request, in as many attempts as it needs, and tells `user` how it ended. */
+  call(request: ClientRequest, limits: CallLimits, user: CallUser): void {
+    const leader = needsLeader(request) ? this.#search.leader : undefined;
     try {
       const leftMs = this.#remainingMs(limits, false);
-      const leader = needsLeader(request) ? this.#search.leader : undefined;
-      if (leader === undefined || this.#options.isOneShot) {
-        this.#pursue(request, limits).then(answered, failed);
-        return;
-      }
+      if (leader === undefined || this.#options.isOneShot) return tell(user, this.#pursue(request, limits));
       // The usual case, kept short: the leader is known and answers.
       this.#connectionTo(leader).ask(
         request,
         this.#limitMs(request, leftMs),
         this.#clock.now(),
         (outcome) => {
-          if (isFinal(request, outcome)) return answered(outcome.responses);
-          this.#pursue(request, limits, { server: leader, outcome }).then(answered, failed);
+          if (isFinal(request, outcome)) return user.answered(outcome.responses);
+          tell(user, this.#pursue(request, limits, { server: leader, outcome }));
         },
       );
     } catch (error) {
-      failed(error);
+      user.failed(error);
     }
   }
 
@@ -295,6 +291,10 @@ export class Caller {
       this.#trusted.add(nameOf({ host, port: clientPort }));
     }
   }
+}
+
+function tell(user: CallUser, answer: Promise<readonly ClientResponse[]>): void {
+  answer.then((responses) => user.answered(responses), (error) => user.failed(error));
 }
 
 function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {

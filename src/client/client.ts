@@ -5,7 +5,6 @@
  * @module
  */
 import {
-  CLIENT_ID_BYTES,
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
@@ -22,15 +21,15 @@ import {
   type StatusResponse,
 } from "../../packraft/mod.ts";
 import { expected } from "./answers.ts";
-import { type CallLimits, unlessAborted } from "./call_limits.ts";
+import { unlessAborted } from "./call_limits.ts";
 import { Caller } from "./caller.ts";
-import { OutcomeUnknownError, SessionLostError } from "./errors.ts";
+import { OutcomeUnknownError } from "./errors.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedValue } from "./inputs.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
 import { type CallOptions, checkedOptions, checkWhole, type DraftyClientOptions } from "./options.ts";
 import { type Page, PageQueue } from "./page_queue.ts";
 import type { Answers, Happened, StalePairs, StaleRead } from "./read_results.ts";
-import { type WriteSession, WriteWindow } from "./write_window.ts";
+import { DELETE, PUT, SUBMIT, Write, Writer } from "./writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
@@ -55,9 +54,8 @@ export class DraftyClient {
   /** How many servers the client was told of. */
   readonly serverCount: number;
   readonly #caller: Caller;
-  readonly #isIdChosen: boolean;
+  readonly #writer: Writer;
   readonly #readFrom: "leader" | "any";
-  #window: WriteWindow;
 
   /** Does not connect yet: the first request does. Throws a `RequestError` if an option is wrong. */
   constructor(options: DraftyClientOptions) {
@@ -65,8 +63,7 @@ export class DraftyClient {
     this.serverCount = checked.servers.length;
     this.#caller = new Caller(checked);
     this.#readFrom = checked.readFrom;
-    this.#isIdChosen = options.clientId !== undefined;
-    this.#window = new WriteWindow(options.clientId?.slice() ?? randomClientId());
+    this.#writer = new Writer(this.#caller, options.clientId);
   }
 
   /** Sets a key. Resolves when the write is committed, to the index of its entry. */
@@ -76,21 +73,8 @@ export class DraftyClient {
     options?: CallOptions,
   ): Promise<{ index: number }> {
     const call = new Promise<{ index: number }>((resolve, reject) => {
-      const keyBytes = checkedKey(key);
-      const valueBytes = checkedValue(value);
-      this.#write(
-        ({ clientId, sequence, answeredUpTo }) => ({
-          type: "PutRequest",
-          clientId,
-          sequence,
-          answeredUpTo,
-          key: keyBytes,
-          value: valueBytes,
-        }),
-        this.#caller.limits(options),
-        (responses) => resolve({ index: expected(responses[0], "PutResponse").index }),
-        reject,
-      );
+      const write = new Write(this.#writer, PUT, this.#caller.limits(options), resolve, reject);
+      write.send(checkedKey(key), checkedValue(value));
     });
     return unlessAborted(call, options?.signal);
   }
@@ -98,16 +82,8 @@ export class DraftyClient {
   /** Removes a key. Resolves when that is committed: to whether the key existed, and the index of the entry. */
   delete(key: Uint8Array | string, options?: CallOptions): Promise<{ found: boolean; index: number }> {
     const call = new Promise<{ found: boolean; index: number }>((resolve, reject) => {
-      const keyBytes = checkedKey(key);
-      this.#write(
-        (session) => ({ type: "DeleteRequest", ...session, key: keyBytes }),
-        this.#caller.limits(options),
-        ([response]) => {
-          const { found, index } = expected(response, "DeleteResponse");
-          resolve({ found, index });
-        },
-        reject,
-      );
+      const write = new Write(this.#writer, DELETE, this.#caller.limits(options), resolve, reject);
+      write.send(checkedKey(key));
     });
     return unlessAborted(call, options?.signal);
   }
@@ -165,16 +141,8 @@ export class DraftyClient {
     options?: CallOptions,
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
-      const bytes = checkedBytes("command", command, MAX_COMMAND_BYTES);
-      this.#write(
-        (session) => ({ type: "SubmitRequest", ...session, command: bytes }),
-        this.#caller.limits(options),
-        ([response]) => {
-          const { result, index } = expected(response, "SubmitResponse");
-          resolve({ result, index });
-        },
-        reject,
-      );
+      const write = new Write(this.#writer, SUBMIT, this.#caller.limits(options), resolve, reject);
+      write.send(checkedBytes("command", command, MAX_COMMAND_BYTES));
     });
     return unlessAborted(call, options?.signal);
   }
@@ -337,14 +305,15 @@ export class DraftyClient {
   ): Promise<Result> {
     const call = new Promise<Result>((resolve, reject) => {
       const request = { type: "GetRequest", key: checkedKey(key), mode } as const;
-      this.#caller.call(request, this.#caller.limits(options), ([response]) => {
-        const { found, value, appliedIndex, isAgeKnown, ageMs } = expected(response, "GetResponse");
+      const answered = (responses: readonly ClientResponse[]) => {
+        const { found, value, appliedIndex, isAgeKnown, ageMs } = expected(responses[0], "GetResponse");
         resolve(resultOf({
           value: found ? value : undefined,
           appliedIndex,
           ageMs: isAgeKnown ? ageMs : undefined,
         }));
-      }, reject);
+      };
+      this.#caller.call(request, this.#caller.limits(options), { answered, failed: reject });
     });
     return unlessAborted(call, options?.signal);
   }
@@ -390,43 +359,12 @@ export class DraftyClient {
 
   #read(request: ClientRequest, options?: CallOptions): Promise<readonly ClientResponse[]> {
     const call = new Promise<readonly ClientResponse[]>((resolve, reject) => {
-      this.#caller.call(request, this.#caller.limits(options), resolve, reject);
+      this.#caller.call(request, this.#caller.limits(options), { answered: resolve, failed: reject });
     });
     return unlessAborted(call, options?.signal);
-  }
-
-  /** Sends a write as soon as the session has room for it. */
-  #write(
-    requestOf: (session: WriteSession) => ClientRequest,
-    limits: CallLimits,
-    answered: (responses: readonly ClientResponse[]) => void,
-    failed: (error: unknown) => void,
-    isBegunAnew = false,
-  ): void {
-    const window = this.#window;
-    window.begin((session) => {
-      this.#caller.call(requestOf(session), limits, (responses) => {
-        window.end(session.sequence, true);
-        answered(responses);
-      }, (error) => {
-        // The cluster has forgotten this client id. Later writes get a new one, unless the caller chose the id.
-        const isForgotten = error instanceof SessionLostError && !this.#isIdChosen;
-        if (isForgotten && window === this.#window) this.#window = new WriteWindow(randomClientId());
-        window.end(session.sequence, false);
-        // If no node can have done this write, it is sent again under the new id: a client that was idle for long
-        // notices nothing.
-        if (isForgotten && !error.isRetry && !isBegunAnew) {
-          this.#write(requestOf, limits, answered, failed, true);
-        } else failed(error);
-      });
-    });
   }
 }
 
 function queryOf(question: Uint8Array | string, mode: ReadMode): ClientRequestOf<"QueryRequest"> {
   return { type: "QueryRequest", question: checkedBytes("question", question, MAX_QUESTION_BYTES), mode };
-}
-
-function randomClientId(): Uint8Array {
-  return crypto.getRandomValues(new Uint8Array(CLIENT_ID_BYTES));
 }

@@ -210,6 +210,7 @@ export class PairRecords {
       const offset = words[at + OFFSET] ?? 0;
       const end = offset + Math.min(words[at + BYTES] ?? 0, MAX_PREPARED_BYTES);
       for (let place = offset; place < end; place += CACHE_LINE_BYTES) sum += bytes[place] ?? 0;
+      sum += bytes[end - 1] ?? 0; // a pair seldom begins where a line does
     }
     this.#prepared = sum;
   }

@@ -4,7 +4,13 @@
  *
  * @module
  */
-import type { ClientRequest, Configuration, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
+import type {
+  ClientRequest,
+  ClientResponse,
+  Configuration,
+  PeerEnvelope,
+  PeerMessage,
+} from "../../packraft/mod.ts";
 import { appendPacket, ByteWriter } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../access/mod.ts";
 import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
@@ -145,7 +151,7 @@ export class Node {
       watch,
       access: options.access ?? new AccessPolicy(),
       pairsOfLease: ownRequests && ((lease) => ownRequests.pairsOfLease(lease)),
-      request: (asker, request) => this.#request(asker, request),
+      request: (asker, request) => this.#loop.takeIn(request.type, this.#request, asker, request),
     });
     if (options.hasConsole ?? config.hasConsole) this.#consoleDoor = new ConsoleDoor(this.inside);
   }
@@ -281,16 +287,17 @@ export class Node {
     this.#links.sendToStranger(envelope, notice);
   }
 
-  #request(asker: ClientAsker, request: ClientRequest): void {
-    this.#loop.takeIn(request.type, () => {
-      if (request.type === "ConsoleRequest" && this.#consoleDoor !== undefined) {
-        const answer = this.#consoleDoor.handle(asker, request);
-        return this.#platform.soon(() => this.#clientListener.answer(asker, [answer()])); // after the flush
-      }
-      this.#narrator.asked(asker, request);
-      if (request.type !== "SightRequest") return this.#replica.request(asker, request);
-      this.#clientListener.answer(asker, [this.#sightings.report(this.#replica.view())]);
-    });
+  readonly #request = (asker: ClientAsker, request: ClientRequest): void => {
+    if (request.type === "ConsoleRequest" && this.#consoleDoor !== undefined) {
+      return this.#answerAfterFlush(asker, this.#consoleDoor.handle(asker, request));
+    }
+    this.#narrator.asked(asker, request);
+    if (request.type !== "SightRequest") return this.#replica.request(asker, request);
+    this.#clientListener.answer(asker, [this.#sightings.report(this.#replica.view())]);
+  };
+
+  #answerAfterFlush(asker: ClientAsker, answer: () => ClientResponse): void {
+    this.#platform.soon(() => this.#clientListener.answer(asker, [answer()]));
   }
 
   // ----------------------------------------------------------------------------------- what leaves

@@ -48,12 +48,17 @@ export class SharedReading {
   /** Limits how much is read in one turn of the event loop. The rest waits for the next turn. */
   readonly budget: TurnBudget;
   readonly buffers: LargeBuffers;
-  readonly batchBuffers = new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS);
+  readonly batchBuffers: LargeBuffers;
   #packetCount = 0;
 
-  constructor(budget: TurnBudget, buffers = new LargeBuffers()) {
+  constructor(
+    budget: TurnBudget,
+    buffers = new LargeBuffers(),
+    batchBuffers = new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS),
+  ) {
     this.budget = budget;
     this.buffers = buffers;
+    this.batchBuffers = batchBuffers;
   }
 
   /** Counts a packet that is handed over. */
@@ -149,7 +154,7 @@ export class PacketIntake {
     this.#isClosed = true;
     if (this.#large !== undefined) this.#shared.buffers.giveBack(this.#large);
     this.#large = undefined;
-    if (this.#own.length === BATCH_READ_BYTES) this.#shared.batchBuffers.giveBack(this.#own);
+    if (this.#own.length > FIRST_READ_BYTES) this.#shared.batchBuffers.giveBack(this.#own);
     this.#reader.close();
   }
 
@@ -157,7 +162,7 @@ export class PacketIntake {
     const { buffers, batchBuffers } = this.#shared;
     const isFull = this.#cameBytes === (this.#large ?? this.#own).length;
     if (isFull) {
-      const batchBuffer = this.#own.length < BATCH_READ_BYTES ? batchBuffers.take() : undefined;
+      const batchBuffer = this.#own.length === FIRST_READ_BYTES ? batchBuffers.take() : undefined;
       if (batchBuffer !== undefined) this.#own = batchBuffer;
       else this.#large ??= buffers.take();
     } else if (this.#large !== undefined && this.#cameBytes < this.#own.length) {

@@ -27,6 +27,7 @@ import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connectio
 import type { TroubleLog } from "./trouble_log.ts";
 import type { LuidSource } from "./luids.ts";
 import type { MemoryShares } from "./memory_shares.ts";
+import { LargeBuffers } from "./large_buffers.ts";
 import { PacketIntake, type PacketUser, READ_BYTES_PER_TURN, SharedReading } from "./packet_intake.ts";
 import type { ByteStream, Port, StreamUser, Timers } from "./platform.ts";
 import { peerProblemOf, type Trust } from "./proofs.ts";
@@ -37,6 +38,14 @@ import { TurnBudget } from "./turn_budget.ts";
 const IDLE_LIMIT_MS = 5_000;
 /** How much is read at once of what is ignored. */
 const IGNORED_BYTES = 4 * 1024;
+/**
+ * Peers are few and their messages long, so their buffers are fewer and larger than those of clients. A message that comes
+ * in two reads has to be put together, which costs two copies.
+ */
+const BATCH_READ_BYTES = 512 * 1024;
+const MAX_BATCH_READERS = 16;
+const LARGE_READ_BYTES = 2 * 1024 * 1024;
+const MAX_LARGE_READERS = 4;
 
 export interface PeerListenerOptions {
   /** The cluster of this node, as far as it is known. */
@@ -65,7 +74,11 @@ export class PeerListener {
   constructor(options: PeerListenerOptions) {
     const { timers, trouble } = options;
     this.#options = options;
-    this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, timers));
+    this.#reading = new SharedReading(
+      new TurnBudget(READ_BYTES_PER_TURN, timers),
+      new LargeBuffers(LARGE_READ_BYTES, MAX_LARGE_READERS),
+      new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS),
+    );
     this.#table = new ConnectionTable({
       ...numbersFrom(options.limits, "peer_connections"),
       maxIncompleteBytes: options.shares.peerFrameBytes,

@@ -63,24 +63,28 @@ export class TurnLoop {
     this.takeIn("a timer", () => {});
   }
 
-  /** Takes something in. A flush follows after everything else that arrives in this turn. */
-  takeIn(what: string, take: () => void): void {
-    const replica = this.#replica;
-    if (this.#hasEnded || replica === undefined) return;
-    const { platform, luids, watch, fail } = this.#options;
+  /**
+   * Takes something in. A flush follows after everything else that arrives in this turn. `take` is called with `things`,
+   * so that each request needs no closure of its own.
+   */
+  takeIn<Things extends unknown[]>(what: string, take: (...things: Things) => void, ...things: Things): void {
+    if (this.#hasEnded || this.#replica === undefined) return;
     try {
-      if (!this.#isFlushDue) {
-        this.#turnNumber = luids.nextNumber("turn");
-        this.#isFlushDue = true;
-        watch.begin(what);
-        replica.advance(platform.now(), platform.steadyNow(), platform.wallNow());
-        platform.soon(() => this.#flush(replica));
-      }
-      watch.took();
-      take();
+      if (!this.#isFlushDue) this.#beginTurn(what, this.#replica);
+      this.#options.watch.took();
+      take(...things);
     } catch (error) {
-      fail(error);
+      this.#options.fail(error);
     }
+  }
+
+  #beginTurn(what: string, replica: LoopedReplica): void {
+    const { platform, luids, watch } = this.#options;
+    this.#turnNumber = luids.nextNumber("turn");
+    this.#isFlushDue = true;
+    watch.begin(what);
+    replica.advance(platform.now(), platform.steadyNow(), platform.wallNow());
+    platform.soon(() => this.#flush(replica));
   }
 
   #flush(replica: LoopedReplica): void {

@@ -63,7 +63,7 @@ class FakeNode extends FakeTime {
 }
 
 function call(caller: Caller, request: typeof PUT | typeof GET): Promise<readonly ClientResponse[]> {
-  return new Promise((resolve, reject) => caller.call(request, caller.limits(), resolve, reject));
+  return new Promise((answered, failed) => caller.call(request, caller.limits(), { answered, failed }));
 }
 
 Deno.test("Caller makes no last attempt that the end of the time would cut short: a write that no node took is surely not done", async () => {

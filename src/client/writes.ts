@@ -1,0 +1,139 @@
+/**
+ * The writes of a client, from the call to its result. Each gets the fields of a session, by which it takes effect once.
+ *
+ * A write that waits is one object. When its answer comes, a thousand others have pushed it out of the processor's cache,
+ * and each closure on the way to its promise would be another wait for memory.
+ *
+ * @module
+ */
+import { CLIENT_ID_BYTES, type ClientRequestOf, type ClientResponse } from "../../packraft/mod.ts";
+import { expected } from "./answers.ts";
+import type { CallLimits } from "./call_limits.ts";
+import type { Caller, CallUser } from "./caller.ts";
+import { SessionLostError } from "./errors.ts";
+import { type WriteSession, WriteWindow } from "./write_window.ts";
+
+/** How one kind of write is asked for and answered. `subject` is its key or command. */
+interface WriteKind<Result> {
+  requestOf(
+    session: WriteSession,
+    subject: Uint8Array,
+    value: Uint8Array,
+  ): ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">;
+  resultOf(response: ClientResponse | undefined): Result;
+}
+
+export const PUT: WriteKind<{ index: number }> = {
+  requestOf: ({ clientId, sequence, answeredUpTo }, key, value) => ({
+    type: "PutRequest",
+    clientId,
+    sequence,
+    answeredUpTo,
+    key,
+    value,
+  }),
+  resultOf: (response) => ({ index: expected(response, "PutResponse").index }),
+};
+
+export const DELETE: WriteKind<{ found: boolean; index: number }> = {
+  requestOf: ({ clientId, sequence, answeredUpTo }, key) => ({
+    type: "DeleteRequest",
+    clientId,
+    sequence,
+    answeredUpTo,
+    key,
+  }),
+  resultOf(response) {
+    const { found, index } = expected(response, "DeleteResponse");
+    return { found, index };
+  },
+};
+
+export const SUBMIT: WriteKind<{ result: Uint8Array; index: number }> = {
+  requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
+    type: "SubmitRequest",
+    clientId,
+    sequence,
+    answeredUpTo,
+    command,
+  }),
+  resultOf(response) {
+    const { result, index } = expected(response, "SubmitResponse");
+    return { result, index };
+  },
+};
+
+const NO_VALUE = new Uint8Array();
+
+/** What the writes of one client share. */
+export class Writer {
+  readonly caller: Caller;
+  readonly isIdChosen: boolean;
+  window: WriteWindow;
+
+  constructor(caller: Caller, clientId: Uint8Array | undefined) {
+    this.caller = caller;
+    this.isIdChosen = clientId !== undefined;
+    this.window = new WriteWindow(clientId?.slice() ?? randomClientId());
+  }
+}
+
+export class Write<Result> implements CallUser {
+  readonly #writer: Writer;
+  readonly #kind: WriteKind<Result>;
+  readonly #limits: CallLimits;
+  readonly #resolve: (result: Result) => void;
+  readonly #reject: (error: unknown) => void;
+  #subject: Uint8Array = NO_VALUE;
+  #value: Uint8Array = NO_VALUE;
+  #window: WriteWindow;
+  #sequence = 0;
+  #isBegunAnew = false;
+
+  constructor(
+    writer: Writer,
+    kind: WriteKind<Result>,
+    limits: CallLimits,
+    resolve: (result: Result) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#writer = writer;
+    this.#kind = kind;
+    this.#limits = limits;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    this.#window = writer.window;
+  }
+
+  /** Sends it as soon as the session has room. */
+  send(subject: Uint8Array, value: Uint8Array = NO_VALUE): void {
+    this.#subject = subject;
+    this.#value = value;
+    this.#window.begin((session) => {
+      this.#sequence = session.sequence;
+      this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
+    });
+  }
+
+  answered(responses: readonly ClientResponse[]): void {
+    this.#window.end(this.#sequence, true);
+    this.#resolve(this.#kind.resultOf(responses[0]));
+  }
+
+  failed(error: unknown): void {
+    const writer = this.#writer;
+    // The cluster has forgotten this client id. Later writes get a new one, unless the caller chose the id.
+    const isForgotten = error instanceof SessionLostError && !writer.isIdChosen;
+    if (isForgotten && this.#window === writer.window) writer.window = new WriteWindow(randomClientId());
+    this.#window.end(this.#sequence, false);
+    if (!isForgotten || error.isRetry || this.#isBegunAnew) return this.#reject(error);
+    // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
+    this.#isBegunAnew = true;
+    this.#window = writer.window;
+    this.send(this.#subject, this.#value);
+  }
+}
+
+function randomClientId(): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(CLIENT_ID_BYTES));
+}
