@@ -85,6 +85,21 @@ const SAYS: Readonly<Record<string, RegExp>> = {
   "new-state": /^goes from leader to follower in term 1: a person wishes it\n$/,
 };
 
+consoleTest(
+  "the console shows entries that only the disk still has, some megabytes at a time",
+  async (visited) => {
+    const { client, type } = visited;
+    for (let index = 4; index <= 15; index++) await client.put(`large ${index}`, new Uint8Array(1_000_000));
+    const indexesIn = (text: string) =>
+      [...text.matchAll(/^(\d+), term 1: /gm)].map(([, index]) => Number(index));
+    const first = await type("log", "3");
+    assertStringIncludes(first, '3, term 1: put "colour" = "green"\n');
+    assertStringIncludes(first, "there is more: log 12 15\n");
+    assertEquals(indexesIn(first), [3, 4, 5, 6, 7, 8, 9, 10, 11]);
+    assertEquals(indexesIn(await type("log", "12", "15")), [12, 13, 14, 15]);
+  },
+);
+
 consoleTest("each command of the console says something true", async ({ type }) => {
   assertEquals(CONSOLE_COMMANDS.map(({ name }) => name).toSorted(), Object.keys(SAYS).toSorted());
   for (const [name, says] of Object.entries(SAYS)) assertMatch(await type(name), says, name);
