@@ -7,7 +7,7 @@
 import { ByteReader } from "../../packraft/byte_reader.ts";
 import { PackraftError } from "../../packraft/errors.ts";
 import { ENTRY, type Entry } from "../../packraft/records.ts";
-import { lastIndexAfter } from "../raft/entry_span.ts";
+import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
 import type { HardState, LogPosition } from "../raft/types.ts";
 import { type Mark, RECORD_TYPE } from "./log_format.ts";
 
@@ -95,7 +95,7 @@ export class LogContent {
     if (entry.index <= base.index) {
       // It replaces entries of a segment that is gone, because a snapshot stands for them. What stood before it is
       // not known, so the log goes on from it.
-      this.base = { index: entry.index, term: entry.term };
+      this.base = { index: lastIndexOf(entry), term: entry.term };
       this.entries = [];
       return;
     }

@@ -395,3 +395,14 @@ Deno.test("a disk that fails while a snapshot is written refuses everything from
     assertEquals(describeOpened(open(disk, OPTIONS)), describe(remembered));
   }
 });
+
+Deno.test("a log goes on after a batch that replaced entries of a segment which a snapshot has removed", () => {
+  const disk = makeDisk();
+  const { storage } = open(disk, OPTIONS);
+  appendAndSync(storage, persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1, 10), entry(2, 1, 1_000)));
+  const batch = { ...entry(2, 2, 30), count: 3 };
+  appendAndSync(storage, persist({ currentTerm: 2, votedFor: 0 }, batch, entry(5, 2, 10), entry(6, 2, 10)));
+  takeSnapshot(storage, remember(5, 2), 5);
+  disk.crash();
+  assertEquals(open(disk, OPTIONS).storage.recovered.entries, [entry(5, 2, 10), entry(6, 2, 10)]);
+});
