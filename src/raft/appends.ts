@@ -18,8 +18,11 @@ import type { NodeId } from "./types.ts";
 
 /** The most entries in one request; the wire allows no more. */
 const MAX_ENTRIES = 16_384;
-/** The window for entries that are read from the disk. To read a whole window at once would hold up everything else. */
-const MAX_INFLIGHT_UNLOADED = 2;
+/**
+ * Beyond so many requests under way, one more is read from the disk in each turn. To read a whole window at once would hold
+ * up everything else; and with a small window a distant follower would never catch up.
+ */
+const UNLOADED_AT_ONCE = 2;
 
 /** Sends every follower what it lacks, as far as its window allows. */
 export function flushAppends(state: ServerState): void {
@@ -39,9 +42,10 @@ export function broadcastHeartbeat(state: ServerState, leader: Leader): void {
 }
 
 /** Whether the follower lacks entries, and its window has room for them. */
-function hasEntriesToSend({ log, options }: ServerState, progress: Progress): boolean {
+function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progress): boolean {
   if (progress.nextIndex > log.lastIndex || !maySendEntries(progress, options)) return false;
-  return progress.inflight.length < MAX_INFLIGHT_UNLOADED || progress.nextIndex > log.loadedAfter;
+  return progress.nextIndex > log.loadedAfter || progress.inflight.length < UNLOADED_AT_ONCE ||
+    progress.unloadedSentMs < nowMs;
 }
 
 /** Sends a request with the next entries, or an empty one if there are none to send. */
@@ -70,6 +74,7 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
   } as const;
   const isUnloaded = span !== undefined && entries.length === 0;
   state.outbox.send(isUnloaded ? { to, message, unloadedUpTo: span.upTo } : { to, message });
+  if (isUnloaded) progress.unloadedSentMs = state.nowMs;
   noteVerdictSent(progress.state);
   if (span !== undefined) noteSent(progress, span.upTo, span.bytes);
 }

@@ -37,6 +37,8 @@ export interface Progress {
   heardMs: number;
   /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
   askedMs: number;
+  /** When it was last sent entries from the disk. */
+  unloadedSentMs: number;
   /** Of its clock. */
   readonly readings: Readings;
   /**
@@ -83,7 +85,8 @@ export interface SnapshotTransfer {
   sentMs: number | undefined;
   /** How long its answer is waited for: longer each time, for the link may just be slow. */
   waitMs: number;
-  /** When the follower last had more of it than before. */
+  /** The most that it ever had, and since when. One without room begins again and again: that is no progress. */
+  highestOffset: number;
   progressMs: number;
 }
 
@@ -100,6 +103,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     readRound: 0,
     heardMs: nowMs,
     askedMs: nowMs,
+    unloadedSentMs: nowMs,
     readings: newReadings(),
     sinceRound,
     doubt: undefined,
@@ -140,7 +144,7 @@ export function becomeSnapshot(progress: Progress, index: number, nowMs: number,
   progress.mode = "snapshot";
   progress.inflight = [];
   progress.inflightBytes = 0;
-  progress.transfer = { index, offset: 0, sentMs: undefined, waitMs, progressMs: nowMs };
+  progress.transfer = { index, offset: 0, sentMs: undefined, waitMs, highestOffset: 0, progressMs: nowMs };
 }
 
 /** Whether entries may be sent to the follower now. */

@@ -60,8 +60,8 @@ import {
   handleInstallSnapshotResponse,
   handleSnapshotInstalled,
   handleSnapshotTaken,
-  oldestTransfer,
   resendChunks,
+  wantedAfter,
 } from "./snapshots.ts";
 import { handleNewState } from "./role_wishes.ts";
 import { isKnown, isWished, whyStrange } from "./senders.ts";
@@ -222,7 +222,7 @@ export class RaftServer {
 
   /** A follower will want the entries after this one, also if a snapshot stands for them; else `Infinity`. */
   get wantedAfter(): number {
-    return oldestTransfer(this.#state);
+    return wantedAfter(this.#state);
   }
 
   /** What is committed and on the disk too; 0 for a server that takes no part. */

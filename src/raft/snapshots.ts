@@ -46,10 +46,20 @@ export function handleEntriesUnreadable(state: ServerState, upTo: number): void 
   state.configurations.compact(state.log.base.index);
 }
 
+/** The entries after this one should stay on the disk: for a transfer, or for a follower that lacks little. */
+export function wantedAfter(state: ServerState): number {
+  const { role, log, options } = state;
+  if (role.name !== "leader") return Infinity;
+  const lagging = [...role.progress.values()].map(({ matchIndex }) => matchIndex).filter((index) =>
+    index < log.loadedAfter && index >= log.indexKeeping(options.keptLogBytes, state.lastApplied)
+  );
+  return Math.min(...lagging, oldestTransfer(state));
+}
+
 /**
  * A follower that is being sent a snapshot will want the entries after it; but not if the transfer makes no progress.
  */
-export function oldestTransfer(state: ServerState): number {
+function oldestTransfer(state: ServerState): number {
   if (state.role.name !== "leader") return Infinity;
   const indexes = [...state.role.progress.values()].map(({ transfer }) =>
     transfer === undefined || isStalled(state, transfer) ? Infinity : transfer.index
@@ -144,9 +154,10 @@ function noteOffset(state: ServerState, transfer: SnapshotTransfer, offset: numb
     transfer.sentMs = state.nowMs;
     return;
   }
-  if (offset > transfer.offset) {
+  if (offset > transfer.offset) transfer.waitMs = state.options.electionTimeoutMs.min;
+  if (offset > transfer.highestOffset) {
+    transfer.highestOffset = offset;
     transfer.progressMs = state.nowMs;
-    transfer.waitMs = state.options.electionTimeoutMs.min;
   }
   transfer.offset = offset;
   transfer.sentMs = undefined;

@@ -178,7 +178,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   work(): void {
     if (!this.#snapshots.isUnderWay) return;
-    const taken = this.#snapshots.slice(this.#nowMs, this.#raft.wantedAfter);
+    // A full disk keeps nothing for followers: this snapshot may be the only way to get room.
+    const taken = this.#snapshots.slice(this.#nowMs, this.isDiskFull ? Infinity : this.#raft.wantedAfter);
     if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
   }
 

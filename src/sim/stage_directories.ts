@@ -27,6 +27,11 @@ export class StageDirectories {
     disk.flipBit(path, (disk.durableBytes(path)?.length ?? 0) >>> 1);
   }
 
+  /** From now on the disk of a node holds no more than this. */
+  limit(node: NodeId, capacityBytes: number): void {
+    this.#world.machine(node).disk.capacityBytes = capacityBytes;
+  }
+
   /** Stops a node and puts the copy back: over its files, as other files, or as an image that shows nothing. */
   putBack(node: NodeId, as: "files" | "copies" | "image"): void {
     this.#world.force({ kind: "putBack", node, as });
