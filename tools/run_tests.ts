@@ -32,6 +32,7 @@ const NOT_ONE_SHOT = [
   "open_kv_test.ts",
   "readme_test.ts",
   "tour_test.ts",
+  "typed_tls_test.ts",
   "watches_test.ts",
   "wrong_clocks_test.ts",
 ];

@@ -21,12 +21,13 @@ export class AttachedConsole {
   readonly ended: Promise<boolean>;
 
   /** Opens a console for the node at `address`. `options` are those of `drafty console`. */
-  constructor({ host, clientPort }: MemberAddress, options: readonly string[]) {
+  constructor({ host, clientPort }: MemberAddress, options: readonly string[], env: Record<string, string>) {
     const reachable = isAnyAddress(host) ? "127.0.0.1" : host;
     const server = reachable.includes(":") ? `[${reachable}]:${clientPort}` : `${reachable}:${clientPort}`;
     const { program, args } = selfCommand(["console", "--attached", "--server", server, ...options]);
     this.#process = new Deno.Command(program, {
       args: [...args],
+      env,
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",

@@ -19,7 +19,7 @@ import { credentialsOf } from "./credentials.ts";
 import { UsageError } from "./errors.ts";
 import { durationMs, guidBytes, serverAddress } from "./values.ts";
 
-const DEFAULT_TIMEOUT_MS = 5_000;
+export const DEFAULT_TIMEOUT_MS = 5_000;
 /** How long the search for the address of a node may take. */
 export const MEMBERS_LIMIT_MS = 1_000;
 
@@ -29,12 +29,6 @@ export type Asking = Pick<
   "client" | "credentials" | "targets" | "isForOne" | "isPolite" | "timeoutMs"
 >;
 
-/** The same options, with an address in place of a configuration. */
-export function at(server: string, given: Arguments): Arguments {
-  const others = [...given.values].filter(([name]) => name !== "config");
-  return { ...given, values: new Map([...others, ["server", server]]) };
-}
-
 /** The client for these options. Their timeout wins over the one in `more`. */
 export function askingOf(
   given: Arguments,
@@ -43,6 +37,8 @@ export function askingOf(
     readonly timeoutMs?: number | undefined;
     /** Other nodes of the cluster. They are asked if the named ones do not answer. */
     readonly others?: readonly ServerAddress[];
+    /** Where the cluster says that `node` is, as HOST:PORT. All else stays as the options say, TLS above all. */
+    readonly place?: string | undefined;
   },
 ): Asking {
   const timeout = given.values.get("timeout");
@@ -51,7 +47,9 @@ export function askingOf(
     : durationMs("timeout", timeout);
   const guid = given.values.get("guid");
   const clientId = guid === undefined ? undefined : guidBytes("guid", guid);
-  const { targets, readFrom, cluster, isPolite, platform } = targetsOf(given, node);
+  const { targets, readFrom, cluster, isPolite, platform } = more.place === undefined
+    ? targetsOf(given, node)
+    : { ...targetsOf(given, undefined), targets: [{ node, address: serverAddress("server", more.place) }] };
   const named = targets.map((target) => target.address);
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
   const credentials = { ...credentialsOf(given), platform };

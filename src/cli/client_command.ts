@@ -7,7 +7,7 @@ import { nameOf } from "../client/mod.ts";
 import { loadClusterConfig } from "../config/mod.ts";
 import { notTheLeader } from "../console/courtesy.ts";
 import type { Arguments } from "./arguments.ts";
-import { type Asking, askingOf, at, MEMBERS_LIMIT_MS } from "./client_asking.ts";
+import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_asking.ts";
 import { requestOf } from "./client_request.ts";
 import type { CliIo } from "./io.ts";
 import { Spinner } from "./spinner.ts";
@@ -21,13 +21,13 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
 
   const { command, words, node } = await requestOf(given);
   const isJson = given.flags.has("json");
-  const address = node === undefined ? undefined : await addressOfNewcomer(given, node);
-  const whom = address === undefined ? [given, node] as const : [at(address, given), undefined] as const;
+  const place = node === undefined ? undefined : await addressOfNewcomer(given, node);
   // Long commands tell themselves how far they are, or give the terminal to another program.
   using spinner = command.isLong === true ? undefined : new Spinner(io);
   const watchedIo = spinner?.io ?? io;
   let toldLeader: number | undefined;
-  const asking: Asking = askingOf(...whom, {
+  const asking: Asking = askingOf(given, node, {
+    place,
     timeoutMs: command.timeoutMs,
     isOneShot: command.isLong !== true,
     ...(isJson ? {} : {

@@ -5,6 +5,7 @@
  */
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { TlsConfig } from "../config/mod.ts";
+import { environmentVariable } from "./environment.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 
 /** Paths that go before those of the configuration. A command without one needs the first. */
@@ -19,10 +20,24 @@ type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
 export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): ClientPlatform {
   const configured = tls === undefined ? {} : { ca: tls.ca };
   const named = Object.entries(VARIABLES).flatMap(([name, variable]) => {
-    const path = variableOf(variable);
+    const path = environmentVariable(variable);
     return path === undefined ? [] : [[name, path]];
   });
-  return platformFor({ ...configured, ...Object.fromEntries(named) }, cluster, tls?.isOptional);
+  const paths: Paths = { ...configured, ...Object.fromEntries(named) };
+  // Who names a certificate believes that the connection is encrypted.
+  const missing = (["ca", "cert", "key"] as const).find((name) => paths[name] === undefined);
+  if (missing !== undefined && (paths.cert ?? paths.key) !== undefined) {
+    throw new CommandError(
+      EXIT_CODES.configuration,
+      `${VARIABLES[missing]} is not set; a client certificate needs ${Object.values(VARIABLES).join(", ")}`,
+    );
+  }
+  return platformFor(paths, cluster, tls?.isOptional);
+}
+
+/** The environment in which another process of this program trusts the authority that this node trusts. */
+export function trustingEnvironment(tls: TlsConfig | undefined, node: number): Record<string, string> {
+  return tls === undefined ? {} : { [VARIABLES.ca]: tls.ca.replaceAll("{node}", `${node}`) };
 }
 
 /** The platform of a client that is a node, and shows the certificate of that node. */
@@ -50,9 +65,4 @@ function textOf(path: string): string {
       }`,
     );
   }
-}
-
-function variableOf(variable: string): string | undefined {
-  const { state } = Deno.permissions.querySync({ name: "env", variable });
-  return state === "granted" ? Deno.env.get(variable) : undefined;
 }

@@ -6,6 +6,7 @@
  */
 import type { DraftyClientOptions } from "../client/mod.ts";
 import type { Arguments, Option } from "./arguments.ts";
+import { environmentVariable } from "./environment.ts";
 import { UsageError } from "./errors.ts";
 import { IoError } from "./io.ts";
 
@@ -37,10 +38,4 @@ function tokenIn(path: string): string {
   }
   if (text !== "") return text;
   throw new UsageError(`${path} is empty; write the token into it`);
-}
-
-/** Undefined if the variable is empty, or if this program may not read it. */
-function environmentVariable(variable: string): string | undefined {
-  const { state } = Deno.permissions.querySync({ name: "env", variable });
-  return state === "granted" ? Deno.env.get(variable) || undefined : undefined;
 }

@@ -13,7 +13,7 @@ import { VERSION } from "../version.ts";
 import type { Arguments } from "./arguments.ts";
 import { AttachedConsole, LogBesideConsole } from "./attached_console.ts";
 import { clusterMeantBy } from "./client_asking.ts";
-import { nodePlatform } from "./client_tls.ts";
+import { nodePlatform, trustingEnvironment } from "./client_tls.ts";
 import { isOfOneNode } from "./data_directory_argument.ts";
 import { type Credentials, credentialsOf } from "./credentials.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "./errors.ts";
@@ -119,7 +119,7 @@ async function runToItsEnd(
 /** Opens the console on this terminal. If it ends, the node goes on, unless the person wants to stop the node. */
 function attachConsole(
   running: RunningNode,
-  { node, config: { logsMessages }, serverMsgs = logsMessages, clientMsgs = logsMessages }: NodeOptions,
+  { node, config: { logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }: NodeOptions,
   tokenFile: string | undefined,
   log: LogBesideConsole,
   stop: () => void,
@@ -131,7 +131,7 @@ function attachConsole(
   ];
   let attached: AttachedConsole;
   try {
-    attached = new AttachedConsole(running.address, options);
+    attached = new AttachedConsole(running.address, options, trustingEnvironment(tls, node));
   } catch (error) {
     // The node goes on without a console. The system may forbid another process, or there may be too many.
     log.say(`node ${node} has no console on this terminal: ${endOfError(error).message}`);

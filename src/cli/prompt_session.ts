@@ -11,7 +11,7 @@ import {
   type ServerAddress,
 } from "../client/mod.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
-import { type Asking, askingOf, at, MEMBERS_LIMIT_MS } from "./client_asking.ts";
+import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_asking.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
 import { type Request, requestOf } from "./client_request.ts";
 import { optionsOf } from "./command.ts";
@@ -168,7 +168,7 @@ export class PromptSession implements Disposable {
     if (node === undefined) return askingOf(given, node, { ...how, others: this.#members.map(placeOf) });
     // The cluster knows its members and their addresses better than the configuration file.
     const place = await this.#placeOf(node);
-    if (place !== undefined) return askingOf(at(place, given), undefined, how);
+    if (place !== undefined) return askingOf(given, node, { ...how, place });
     if (!given.values.has("server")) return askingOf(given, node, how);
     const known = this.#members.map(({ id }) => id);
     throw new UsageError(`node ${node} is not known; the members are ${nodeList(known)}`);

@@ -4,9 +4,9 @@
  * @module
  */
 
-/** The permissions that a node of the demo needs, and no others. */
+/** The permissions that a node of the demo and the console of a node need, and no others. */
 const PERMISSIONS = [
-  "--allow-env=DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
+  "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
   "--allow-net",
   "--allow-read",
   "--allow-write",

@@ -1,5 +1,6 @@
 /** A node with its console on its own terminal, which `script` (util-linux) provides. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { TlsFiles } from "../../bench/tls_files.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
@@ -30,10 +31,10 @@ class NodeTerminal implements AsyncDisposable {
   shown = "";
 
   /** What the terminal's shell does, with the node's command in the place of NODE. */
-  constructor(shell?: string) {
+  constructor(shell?: string, moreConfig = "") {
     const ports = freePorts("127.0.0.1", 2);
     const config = `${this.#folder}/cluster.toml`;
-    Deno.writeTextFileSync(config, clusterToml(1, ports));
+    Deno.writeTextFileSync(config, clusterToml(1, ports) + moreConfig);
     const options = ["--config", config, "--data", this.#folder, "--new-cluster", "--console"];
     const how = { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE };
     const { program, args } = commandOf(["--node", "1", ...options], how);
@@ -158,3 +159,19 @@ function isRunning(pid: number): boolean {
     return false;
   }
 }
+
+Deno.test({
+  name: `a node that demands TLS has its console too${sentence}`,
+  ignore: !hasScript,
+  async fn() {
+    const folder = Deno.makeTempDirSync({ prefix: "drafty-attached-" });
+    using _removal = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
+    const tls = new TlsFiles(folder);
+    await tls.addAuthority();
+    await tls.certify(1);
+    await using terminal = new NodeTerminal(undefined, tls.table);
+    await terminal.until(/\[node 1:leader:1\] cmd: /);
+    await terminal.type("quit\r");
+    assertEquals(await terminal.ended(), 0);
+  },
+});

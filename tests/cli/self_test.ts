@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { commandOf } from "../../src/cli/self.ts";
 
 const PERMISSIONS = [
-  "--allow-env=DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
+  "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
   "--allow-net",
   "--allow-read",
   "--allow-write",

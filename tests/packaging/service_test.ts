@@ -5,8 +5,9 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { build } from "../../tools/build.ts";
-import { PERMISSIONS } from "../../tools/permissions.ts";
+import { PERMISSIONS, VARIABLES } from "../../tools/permissions.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
+import { sourceFiles, tidyTest } from "../tidy/source_files.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const HOST = "127.0.0.1";
@@ -66,8 +67,13 @@ testOnProcesses("a node gives up what it does not need", async () => {
   assertEquals(new TextDecoder().decode(stdout).trim(), "net,read,write");
 });
 
-Deno.test("the tasks run drafty with the permissions of its artefact", async () => {
-  const { tasks } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
+tidyTest("the artefact may read each variable that the program names: it would ignore any other", () => {
+  const named = sourceFiles(["src"]).flatMap(({ text }) => text.match(/(?<=")DRAFTY_[A-Z_]+(?=")/g) ?? []);
+  assertEquals(new Set(named), new Set(VARIABLES.filter((name) => name.startsWith("DRAFTY_"))));
+});
+
+tidyTest("the tasks run drafty with the permissions of its artefact", () => {
+  const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("deno.json", ROOT)));
   for (const name of ["demo", "start", "mutants"]) {
     assertMatch(tasks[name].command, new RegExp(`^deno run ${PERMISSIONS.join(" ")} drafty.ts`), name);
   }

@@ -1,0 +1,30 @@
+/**
+ * Each way in which a command finds a node, with the permissions of the artefact. The node serves nobody without TLS, so
+ * an answer shows that no token went in the clear.
+ */
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { TlsFiles } from "../../bench/tls_files.ts";
+import { clusterToml } from "../../src/cli/local_cluster.ts";
+import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
+import { DraftyFolder } from "./drafty_folder.ts";
+
+testOnProcesses("commands use TLS however they have found their node", async () => {
+  await using folder = new DraftyFolder();
+  const tls = new TlsFiles(folder.path);
+  await tls.addAuthority();
+  await tls.certify(1);
+  const ports = freePorts("127.0.0.1", 2);
+  Deno.writeTextFileSync(`${folder.path}/cluster.toml`, `${clusterToml(1, ports)}\n${tls.table}`);
+  await using _node = folder.spawn("drafty --node 1 --new-cluster");
+  const client = "drafty client --timeout 60s";
+  assertEquals((await folder.run(`${client} put colour green`)).code, 0);
+
+  const byAddress = `${client} get colour --server 127.0.0.1:${ports[1]}`;
+  assertStringIncludes((await folder.run(byAddress)).text, "does not use TLS");
+  for (const line of [`DRAFTY_TLS_CA=tls/ca.pem ${byAddress}`, `echo "get colour --node 1" | ${client}`]) {
+    assertEquals(await folder.run(line), { code: 0, text: "green\n" }, line);
+  }
+  const half = await folder.run(`DRAFTY_TLS_CERT=tls/node-1.pem DRAFTY_TLS_KEY=tls/node-1.key ${byAddress}`);
+  assertMatch(`${half.code} ${half.text}`, /^3 drafty: DRAFTY_TLS_CA is not set/);
+});
