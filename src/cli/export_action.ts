@@ -1,18 +1,19 @@
 /**
  * `client export` writes all pairs as lines of JSON (`pair_json.ts`). The pairs of each space are those of one moment.
- * A line before them names the version of that moment and the number of pairs, so that `import` can tell whether it has
- * all of them.
+ * A line before them names the version of that moment and the number of pairs, and how many spaces follow, so that
+ * `import` can tell whether it has all of them.
  *
  * @module
  */
 import { type Range, versionstampOf } from "../../packraft/mod.ts";
 import { Entry } from "../client/mod.ts";
+import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { pairJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
-import { callsOf } from "./store_access.ts";
+import { callsOf, requireCluster, storeOf } from "./store_access.ts";
 import { openOutput, type TextOutput } from "./text_files.ts";
 import { spaceOf } from "./typed_keys.ts";
 
@@ -28,6 +29,7 @@ export interface ExportHeader {
     readonly version: string;
     readonly pairs: number;
   };
+  readonly spaces_after: number;
 }
 
 export async function exportPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
@@ -37,30 +39,39 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
       "what is exported is JSON, and takes standard output for itself; leave --json out, or name a file",
     );
   }
-  const spaces = given.values.has("db") ? [spaceOf(given)] : await allSpaces(context);
+  const isEverything = given.flags.has("everything");
+  if (isEverything && given.values.has("db")) {
+    throw new UsageError("--everything and --db exclude each other; give one of them");
+  }
+  await requireCluster(context);
+  const databases = given.values.has("db") ? [] : await filledDatabases(context);
+  const [spaces, leftOut] = isEverything ? [["", ...databases], []] : [[spaceOf(given)], databases];
   await using output = await openOutput(path, io);
   const progress = new Progress("exported", (text) => io.err(text));
   const headers: ExportHeader["export"][] = [];
-  for (const space of spaces) headers.push(await exportSpace(context, space, output, progress));
+  for (const [at, space] of spaces.entries()) {
+    headers.push(await exportSpace(context, space, spaces.length - at - 1, output, progress));
+  }
   await output.finish();
   const total = headers.reduce((sum, { pairs }) => sum + pairs, 0);
-  if (isJson) io.out(jsonLine({ ok: true, pairs: total, spaces: headers }));
-  else io.err(`exported ${total} pairs, as of version ${headers.at(-1)?.version}\n`);
+  if (isJson) io.out(jsonLine({ ok: true, pairs: total, spaces: headers, databases_left_out: leftOut }));
+  else io.err(`exported ${counted(total, "pair")}, as of version ${headers.at(-1)?.version}\n`);
+  // Whoever keeps his data in Deno KV would believe that he has a backup.
+  if (!isJson && leftOut.length > 0) {
+    io.err(`these are the plain keys only; --everything also exports the databases: ${leftOut.join(", ")}\n`);
+  }
   return EXIT_CODES.done;
 }
 
-/**
- * The plain keys first, even if there are none, and then all databases. Without them, a backup would look complete and
- * lack data.
- */
-async function allSpaces(context: ActionContext): Promise<string[]> {
-  const spaces = (await callsOf(context).spaces()).map(({ space }) => space);
-  return ["", ...spaces.filter((space) => space !== "")];
+async function filledDatabases(context: ActionContext): Promise<string[]> {
+  const databases = await storeOf(context).databases();
+  return databases.filter(({ pairCount }) => pairCount > 0).map(({ space }) => space);
 }
 
 async function exportSpace(
   context: ActionContext,
   space: string,
+  spacesAfter: number,
   output: TextOutput,
   progress: Progress,
 ): Promise<ExportHeader["export"]> {
@@ -78,7 +89,7 @@ async function exportSpace(
   for await (const { range, pairs, count, version } of callsOf(context).readStream(read)) {
     if (range === 0) {
       header = { db: space === "" ? null : space, version: versionstampOf(version), pairs: count };
-      piece = jsonLine({ export: header });
+      piece = jsonLine({ export: header, spaces_after: spacesAfter });
       progress.expect(count);
       continue;
     }

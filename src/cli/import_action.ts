@@ -4,13 +4,14 @@
  * @module
  */
 import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
+import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { linesOf } from "./lines.ts";
 import { type JsonObject, keyOfJson, lifetimeOfJson, objectOf, valueOfJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
-import { storeOf } from "./store_access.ts";
+import { requireCluster, storeOf } from "./store_access.ts";
 import { chunksOf } from "./text_files.ts";
 
 /** The longest line. JSON needs up to six characters for a byte that belongs to no character. */
@@ -24,7 +25,9 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
   const progress = new Progress("imported", (text) => io.err(text));
   const batch = new Batch(context, (count) => progress.did(count));
   const database = given.values.get("db");
-  let [line, expected, count, leased] = [0, 0, 0, 0];
+  const source = path === "-" ? "the input" : path;
+  let [line, expected, count, leased, spacesAfter] = [0, 0, 0, 0, 0];
+  await requireCluster(context);
   for await (const text of linesOf(chunksOf(path, io), MAX_LINE_LENGTH)) {
     line++;
     if (text.trim() === "") continue;
@@ -34,6 +37,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       if (pair.export !== undefined) {
         const pairs = Number((pair.export as JsonObject).pairs);
         expected += pairs;
+        spacesAfter = Number(pair.spaces_after ?? 0);
         progress.expect(pairs);
         continue;
       }
@@ -43,20 +47,23 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       await batch.flush();
-      throw new UsageError(`${error.message}; ${batch.count} pairs before it are imported`);
+      throw new UsageError(`${error.message}; imported before it: ${counted(batch.count, "pair")}`);
     }
   }
   await batch.flush();
-  if (count < expected) {
+  if (count < expected || spacesAfter > 0) {
+    const lack = count < expected
+      ? `${count} of ${expected} pairs`
+      : `${counted(count, "pair")}, and lacks ${counted(spacesAfter, "database")}`;
     throw new CommandError(
       EXIT_CODES.io,
-      `${path} ends after ${count} of ${expected} pairs: those are imported; look for the whole file`,
+      `${source} ends after ${lack}: what it has is imported; look for the whole file`,
     );
   }
   if (isJson) io.out(jsonLine({ ok: true, pairs: count - leased, left_out: leased }));
   else {
     const rest = leased === 0 ? "" : `, and left out ${leased} that went with a lease`;
-    io.out(`imported ${count - leased} pairs${rest}\n`);
+    io.out(`imported ${counted(count - leased, "pair")}${rest}\n`);
   }
   return EXIT_CODES.done;
 }

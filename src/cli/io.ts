@@ -43,7 +43,9 @@ export class IoError extends Error {
   readonly exitCode = 6;
 
   constructor(what: string, cause: unknown, hint: string) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const said = cause instanceof Error ? cause.message : String(cause);
+    // Deno would advise a flag of its own, which this program does not have.
+    const reason = cause instanceof Deno.errors.NotCapable ? "this program may not open it" : said;
     super(`${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
   }
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { DraftyStore, runtimePlatform, StoreCalls } from "../client/mod.ts";
+import { DEFAULT_TIMEOUT_MS } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 
 /** @param space "" for plain keys, else the name of a database */
@@ -14,4 +15,9 @@ export function storeOf(context: Pick<ActionContext, "client">, space = ""): Dra
 
 export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
   return new StoreCalls(client, runtimePlatform());
+}
+
+/** A command that may take minutes does not wait so long, and in silence, for a cluster that is not there. */
+export async function requireCluster({ client, given }: ActionContext): Promise<void> {
+  if (!given.values.has("timeout")) await client.members({ timeoutMs: DEFAULT_TIMEOUT_MS });
 }

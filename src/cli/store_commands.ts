@@ -291,15 +291,18 @@ Let whatever starts services start it again.`,
   },
   {
     name: "export",
-    summary: "write all pairs into a file, those of the databases too",
+    summary: "write the plain keys, a database or everything into a file",
     parameters: ["[FILE]"],
     isLong: true,
-    options: [{ name: "db", value: "NAME", summary: "only the pairs of this database" }],
+    options: [{ name: "db", value: "NAME", summary: "the pairs of this database" }, {
+      name: "everything",
+      summary: "the plain keys and all databases: a backup",
+    }],
     timeoutMs: LONG_TIMEOUT_MS,
     details:
       `Each line is a JSON object, with the time at which the pair goes, if it does. The plain keys are as they are at one
 moment, and so is each database. The file has its name only when it is whole.`,
-    examples: ["drafty client export backup.jsonl", "drafty client export - | gzip > all.gz"],
+    examples: ["drafty client export --everything backup.jsonl", "drafty client export - | gzip > all.gz"],
     load: async () => (await import("./export_action.ts")).exportPairs,
   },
   {

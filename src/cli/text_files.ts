@@ -54,15 +54,25 @@ class FileOutput implements TextOutput {
   readonly #path: string;
   readonly #file: Deno.FsFile;
   readonly #encoder = new TextEncoder();
-  #isFinished = false;
+  /** The name of the file until it is whole. */
+  #unfinished: string | undefined;
 
-  static async open(path: string): Promise<FileOutput> {
+  /** A link is followed, and a pipe or a device is written to: to rename a file to their name would remove them. */
+  static async open(named: string): Promise<FileOutput> {
+    const path = await Deno.realPath(named).catch(() => named);
+    const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
+    const unfinished = isFile ? `${path}.unfinished` : undefined;
     const options = { write: true, create: true, truncate: true, mode: 0o600 };
-    return new FileOutput(path, await attempt(path, () => Deno.open(unfinished(path), options)));
+    return new FileOutput(
+      path,
+      unfinished,
+      await attempt(named, () => Deno.open(unfinished ?? path, options)),
+    );
   }
 
-  private constructor(path: string, file: Deno.FsFile) {
+  private constructor(path: string, unfinished: string | undefined, file: Deno.FsFile) {
     this.#path = path;
+    this.#unfinished = unfinished;
     this.#file = file;
   }
 
@@ -74,21 +84,19 @@ class FileOutput implements TextOutput {
   }
 
   async finish(): Promise<void> {
+    const unfinished = this.#unfinished;
+    if (unfinished === undefined) return;
     await attempt(this.#path, async () => {
       await this.#file.sync();
-      await Deno.rename(unfinished(this.#path), this.#path);
+      await Deno.rename(unfinished, this.#path);
     });
-    this.#isFinished = true;
+    this.#unfinished = undefined;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#file.close();
-    if (!this.#isFinished) await Deno.remove(unfinished(this.#path)).catch(() => {});
+    if (this.#unfinished !== undefined) await Deno.remove(this.#unfinished).catch(() => {});
   }
-}
-
-function unfinished(path: string): string {
-  return `${path}.unfinished`;
 }
 
 async function attempt<Result>(path: string, run: () => Promise<Result>): Promise<Result> {

@@ -79,6 +79,24 @@ processTest("whoever finds no plain keys is told of those in databases", async (
   await fixture.run("delete", '["user",1]');
 });
 
+processTest("an export says what it leaves out, and an import what a file lacks", async (fixture) => {
+  const file = `${fixture.folder}/all.jsonl`;
+  await fixture.run("put", '["stock"]', "7", "--db", "shop");
+  const plain = await fixture.run("export", "-");
+  assertEquals(plain.out.includes("stock"), false);
+  assertMatch(plain.err, /plain keys only; --everything also exports the databases: shop\n/);
+
+  Deno.writeTextFileSync(file, "");
+  Deno.symlinkSync(file, `${fixture.folder}/link`);
+  assertEquals((await fixture.run("export", "--everything", "link")).code, 0);
+  const lines = Deno.readTextFileSync(file).trimEnd().split("\n");
+  for (const [count, code] of [[1, 6], [2, 6], [3, 0]]) {
+    Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
+    assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
+  }
+  await fixture.run("delete", '["stock"]', "--db", "shop");
+});
+
 processTest("a watch tells each change once and in order, while the leader dies", async (fixture) => {
   const { client, cluster } = fixture;
   await client.put("before", "0");
