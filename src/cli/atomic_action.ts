@@ -24,7 +24,11 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
   }
   const steps = await stepsOf(text, given);
   const space = steps[0]?.key.space;
-  if (space === undefined) throw new UsageError(`${path} has nothing to do; see drafty help client atomic`);
+  if (space === undefined) {
+    throw new UsageError(
+      `${path === "-" ? "the input" : path} has no check and no change; see drafty help client atomic`,
+    );
+  }
   if (steps.some(({ key }) => key.space !== space)) {
     throw new UsageError("tuples and plain keys cannot be changed together; give two operations");
   }

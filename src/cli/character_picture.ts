@@ -54,13 +54,16 @@ export function pictureLines(picture: Picture, order: NodeOrder, screen: Picture
     ...sentences.flatMap((sentence) => foldLine(sentence, columns).split("\n")),
     "",
   ];
-  const happened = timeline.flatMap(({ wallMs, text }) => {
+  const happened = timeline.map(({ wallMs, text }) => {
     const time = new Date(wallMs).toTimeString().slice(0, 8);
     const [first = "", ...rest] = foldLine(text, columns - 10).split("\n");
     return [`${painted(time, "aside", screen)}  ${first}`, ...rest.map((line) => `          ${line}`)];
   });
-  const room = screen.rows === undefined ? happened.length : Math.max(0, screen.rows - top.length);
-  return [...top, ...happened.slice(0, room)].slice(0, screen.rows);
+  for (const lines of happened) {
+    if (top.length + lines.length > (screen.rows ?? Infinity)) break; // half a sentence would mislead
+    top.push(...lines);
+  }
+  return top.slice(0, screen.rows);
 }
 
 /** The leader is first. */

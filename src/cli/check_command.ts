@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { counted } from "../explanation/phrases.ts";
 import { describeDamage } from "../storage/errors.ts";
 import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
 import { onDirectory } from "./data_directory_argument.ts";
@@ -97,8 +98,4 @@ function jsonOfInspection(inspection: Inspection, problems: readonly Problem[]):
     copied: copied ?? null,
     problems: problems.map(({ text }) => text),
   };
-}
-
-function counted(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? "" : "s"}`;
 }

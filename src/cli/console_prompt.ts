@@ -77,7 +77,7 @@ class Conversation implements Disposable {
   async takeLines(): Promise<number> {
     for (;;) {
       const line = await this.#editor.read(this.#prompt);
-      if (line === undefined) return this.#isAttached ? EXIT_CODES.no : EXIT_CODES.done;
+      if (line === undefined) return this.#leave();
       this.#isAsking = true;
       try {
         const { prompt, news, text, isOver } = await this.#talk.type(line);
@@ -113,6 +113,13 @@ class Conversation implements Disposable {
         this.#isAway = true;
       }
     }
+  }
+
+  #leave(): number {
+    if (!this.#isAttached) return EXIT_CODES.done;
+    // No shell comes back, so the terminal would seem to hang.
+    this.#show("\nthis console is closed; the node serves on, and Ctrl-C stops it\n");
+    return EXIT_CODES.no;
   }
 
   #show(text: string): void {

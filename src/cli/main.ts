@@ -47,6 +47,8 @@ async function run(args: readonly string[], io: CliIo): Promise<number> {
     case "help":
       io.out(await helpText(rest, columns));
       return EXIT_CODES.done;
+    case "status": // like `explain` it is about the whole cluster, so people look for it here
+      return await run(["client", ...args], io);
   }
   const isNode = first.startsWith("-");
   if (isNode) refuseBeforeCommand(args);

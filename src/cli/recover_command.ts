@@ -140,6 +140,7 @@ function whatIsNext(
   },
 ): string {
   return `node ${node} is cluster "${clusterId}" now (uid ${clusterUid}), and goes on after entry ${index}
+(far above all that it has seen, so that no version or token comes twice)
 the old directory is kept as ${keptAs}
 
 Start node ${node}. For each other node: move its data directory away, then

@@ -123,6 +123,9 @@ function clusterLines(
 ): string {
   const names = statuses.flatMap(({ cluster, clusterUid }) => {
     if (cluster === null) return [];
+    // In a cluster that has just begun, followers learn its uid a moment after the leader.
+    const isKnownBetter = statuses.some((other) => other.cluster === cluster && other.clusterUid !== null);
+    if (clusterUid === null && isKnownBetter) return [];
     const parts = [`cluster "${cluster}"`, ...(clusterUid === null ? [] : [`uid ${clusterUid}`])];
     const line = parts.join("  ");
     return [line.length > columns ? parts.join("\n") : line];

@@ -84,7 +84,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
     name: QUIT,
     aliases: ["exit"],
     parameters: [],
-    summary: "leave; on the node's own terminal, stop the node",
+    summary: "leave, as Ctrl-C does; on the node's own terminal, stop the node",
     run: () => [],
   },
   {

@@ -8,6 +8,7 @@ import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/
 import { sentenceOfPeerMessage, sentenceOfRequest, sentenceOfResponse } from "../replica/mod.ts";
 import type { Log, LogFields } from "./log.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "./courtesy.ts";
+import { RepeatedRefusals } from "./repeated_refusals.ts";
 
 /**
  * Which messages between nodes are shown: "all", or with "on" all except those that only show that a leader is alive.
@@ -86,6 +87,8 @@ export class Narrator {
    * negative.
    */
   readonly #confirmed = new Map<number, number>();
+  /** Only for the polite tone: who looks for a fault needs every line. */
+  readonly #repeats = new RepeatedRefusals();
 
   constructor(options: NarratorOptions) {
     this.#options = options;
@@ -93,6 +96,7 @@ export class Narrator {
 
   /** Shows an event of this node. The name of the turn comes first, for people who compare lines of a log. */
   readonly tell: Log = (line, details) => {
+    this.#repeats.forget();
     const sentence = line.replace(/^turn-\d+ /, "");
     this.#options.log(this.#options.isPolite ? sentence : line, details);
     for (const listener of this.listeners) listener.hear(sentence);
@@ -131,8 +135,10 @@ export class Narrator {
   asked(asker: Asker, request: ClientRequest): void {
     this.requestCounts.note(request.type);
     if (!this.#showsClients || ASKED_BY_ITSELF.has(request.type)) return;
-    const text = this.#options.isPolite ? politeRequest(request) : sentenceOfRequest(request);
-    this.#tellOfClient(asker, "asks", text, request.type);
+    const text = this.#options.isPolite
+      ? this.#repeats.asked(politeRequest(request))
+      : sentenceOfRequest(request);
+    if (text !== undefined) this.#tellOfClient(asker, "asks", text, request.type);
   }
 
   /** Returns the same responses. If somebody wants to see them, each is shown when it leaves. */
@@ -142,10 +148,17 @@ export class Narrator {
 
   *#told(asker: Asker, responses: Iterable<ClientResponse>): Generator<ClientResponse> {
     for (const response of responses) {
-      const text = this.#options.isPolite ? politeResponse(response) : sentenceOfResponse(response);
-      if (!ASKED_BY_ITSELF.has(response.type)) this.#tellOfClient(asker, "is answered", text, response.type);
+      const text = this.#textOfAnswer(response);
+      if (text !== undefined) this.#tellOfClient(asker, "is answered", text, response.type);
       yield response;
     }
+  }
+
+  #textOfAnswer(response: ClientResponse): string | undefined {
+    if (ASKED_BY_ITSELF.has(response.type)) return undefined;
+    if (!this.#options.isPolite) return sentenceOfResponse(response);
+    const isRefusal = response.type === "RedirectResponse" || response.type === "ErrorResponse";
+    return this.#repeats.answered(politeResponse(response), isRefusal);
   }
 
   get #showsClients(): boolean {

@@ -200,8 +200,10 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamUser
    */
   #refuse(problem: string): void {
     this.#options.trouble.say(
-      "peer certificate",
+      // Each reason is said once. Names, numbers and dates in it are a stranger's choice, and make no new one.
+      `peer certificate: ${problem.split(/["\d]/)[0]}`,
       `${this.luid}: refused ${this.stream.remoteHost}: ${problem}`,
+      { level: "warn", fields: { trouble: "peer certificate" } },
     );
     this.#intake?.close();
     const message = {

@@ -196,6 +196,15 @@ for (
   );
 }
 
+consoleTest("an attached console that is closed says that its node serves on", async ({ server }) => {
+  const terminal = new TypedTerminal();
+  const ended = runWith({ terminal }, "console", "--server", server, "--attached");
+  await terminal.until("cmd: ");
+  terminal.type("\x04");
+  await terminal.until("the node serves on, and Ctrl-C stops it");
+  await ended;
+});
+
 consoleTest("a console outlives its node, if it is not attached to it", async ({ node, server }) => {
   const terminals = [new TypedTerminal(200), new TypedTerminal(200)] as const;
   const [attached, alone] = terminals.map((terminal, at) =>

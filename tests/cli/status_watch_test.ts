@@ -35,7 +35,7 @@ testOnLoopback("on a terminal the picture is drawn in place, and q gives the ter
   await using node = await HttpNode.start();
   const terminal = new TypedTerminal(80);
   const server = `127.0.0.1:${node.clientPort}`;
-  const over = runWith({ terminal }, "client", "--server", server, "status", "--watch");
+  const over = runWith({ terminal }, "status", "--watch", "--server", server);
   await terminal.until("All is well");
   await terminal.until("s sorts by lag");
   terminal.type("s");

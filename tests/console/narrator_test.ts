@@ -54,3 +54,25 @@ Deno.test("where nobody wants to know, answers pass as they are", () => {
   const responses = [{ type: "PutResponse", index: 3 }] as const;
   assertEquals(narratorOf().answered(ASKER, responses) === responses, true);
 });
+
+Deno.test("a class sees a client that asks in vain twice, and again when something has happened", () => {
+  const lines: string[] = [];
+  const narrator = narratorOf({ log: (line) => lines.push(line), clientMsgs: true, isPolite: true });
+  const ask = () => {
+    narrator.asked(ASKER, { type: "GetRequest", key: new TextEncoder().encode("motto"), mode: "leader" });
+    const answers = narrator.answered(ASKER, [{
+      type: "RedirectResponse",
+      leader: 3,
+      host: "c",
+      clientPort: 9003,
+    }]);
+    assertEquals([...answers].length, 1);
+  };
+  for (let times = 0; times < 100; times++) ask();
+  narrator.tell("stands for election");
+  ask();
+  const question = 'hears from a client: What is "motto", please?';
+  const refusal = "tells a client: I am not the leader. The last leader I heard from is node 3.";
+  const repeat = `${question} (again; repeats are not shown)`;
+  assertEquals(lines, [question, refusal, repeat, "stands for election", question, refusal]);
+});
