@@ -229,7 +229,7 @@ export function sentenceOfFault(fault: Fault): string {
     case "bitFlip":
       return `a bit flips on the disk of node ${fault.node}`;
     case "wipe":
-      return `node ${fault.node} loses its disk`;
+      return `node ${fault.node} loses its disk, and gets an empty one`;
     case "backUp":
       return `the directory of node ${fault.node} is copied while it runs`;
     case "putBack":

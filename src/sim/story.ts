@@ -56,7 +56,8 @@ export interface Lesson {
  */
 export function storyOf(result: RunResult, failure: Failure | undefined, lesson?: Lesson): string[] {
   const { lines, leftOut } = tellingLines(result, failure);
-  const note = leftOut === 0 ? [] : [`            (${leftOut} lesser lines are left out)`];
+  const lesser = leftOut === 1 ? "1 lesser line is" : `${leftOut} lesser lines are`;
+  const note = leftOut === 0 ? [] : [`            (${lesser} left out)`];
   const end = failure === undefined ? [] : sentencesOfEnd(failure, lesson);
   return [...lines.map(sentenceOfLine), ...note, ...end];
 }
@@ -106,7 +107,7 @@ function eventful(lines: readonly TraceLine[], failure: Failure | undefined): Tr
   let repeated = "";
   let previous = "";
   // A message is noted when it is decided, at the time at which it leaves, after the disk.
-  const inOrder = [...lines].sort((a, b) => a.atMs - b.atMs);
+  const inOrder = [...lines].sort((a, b) => a.atMs - b.atMs || Number(isVictory(b)) - Number(isVictory(a)));
   return inOrder.filter(({ atMs, kind, text }) => {
     const stamped = `${atMs} ${text}`;
     if (stamped === previous) return false; // the fault, and the node that it befell
@@ -133,6 +134,11 @@ function eventful(lines: readonly TraceLine[], failure: Failure | undefined): Tr
         return true;
     }
   });
+}
+
+/** A node reports that it leads at the end of the turn, when it has sent its first entries. A story tells it before. */
+function isVictory({ kind, text }: TraceLine): boolean {
+  return kind === "role" && /candidate to leader .*: (?!1 of 1)/.test(text);
 }
 
 /** Without what came after the answer that does not fit, where the failure names one. */

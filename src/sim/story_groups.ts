@@ -39,13 +39,15 @@ export function groupedLines(lines: readonly TraceLine[]): TraceLine[] {
   for (const line of lines) {
     const fitting = SHAPES.flatMap((shape) => {
       const match = shape.exec(line.text);
-      return match === null ? [] : [{ shape, key: `${match[1]}*${match[3]}` }];
+      return match === null ? [] : [{ shape, key: `${match[1]}*${match[3]}`, node: Number(match[2]) }];
     });
-    const joined = fitting.some(({ shape, key }) => {
+    const joined = fitting.some(({ shape, key, node }) => {
       const group = open.get(key);
       const first = group?.lines[0];
       if (group === undefined || first === undefined || line.atMs - first.atMs > TOGETHER_MS) return false;
       if (group.shape !== undefined && group.shape !== shape) return false;
+      const passed = groups.slice(groups.lastIndexOf(group) + 1).flatMap((later) => later.lines);
+      if (!passed.every((earlier) => mayPass(line, node, earlier))) return false;
       group.shape = shape;
       group.lines.push(line);
       return true;
@@ -62,6 +64,14 @@ export function groupedLines(lines: readonly TraceLine[]): TraceLine[] {
   });
 }
 
+/** Joining a group moves a line up. It must not pass what concerns its node: the dead would seem to speak. */
+function mayPass(line: TraceLine, node: number, earlier: TraceLine): boolean {
+  // Links that are cut together have no order.
+  if ([line, earlier].every(({ text }) => text.startsWith("nothing passes"))) return true;
+  const named = [...earlier.text.matchAll(/\bnode (\d+)/g)].map(([, id]) => Number(id));
+  return named.length > 0 && !named.includes(node);
+}
+
 function textOfAll(lines: readonly TraceLine[], shape: RegExp): string {
   const matches = lines.flatMap(({ text }) => {
     const match = shape.exec(text);
@@ -72,6 +82,11 @@ function textOfAll(lines: readonly TraceLine[], shape: RegExp): string {
   const last = nodes.pop();
   if (nodes.length === 0) return `${before}node ${last}${after}`;
   const plural = VERBS.find(([one]) => after.startsWith(one));
-  const rest = plural === undefined ? after : plural[1] + after.slice(plural[0].length);
+  const rest = plural === undefined ? after : plural[1] + ofSeveral(after.slice(plural[0].length));
   return `${before}nodes ${nodes.join(", ")} and ${last}${rest}`;
+}
+
+function ofSeveral(text: string): string {
+  return text.replace("its disk is", "their disks are").replace("its vote", "their votes")
+    .replace("while it is", "while they are").replaceAll(" its ", " their ");
 }

@@ -108,6 +108,22 @@ Deno.test("storyOf() says once what several nodes are told, or say, at the same 
   ]);
 });
 
+Deno.test("storyOf() joins no lines across what one of their nodes did between them", () => {
+  const lines = [
+    ["life", "node 2 is killed"],
+    ["message", "node 1 to node 3: append entry 5 in term 1"],
+    ["life", "node 1 is killed"],
+  ] as const;
+  assertEquals(toldBefore(...lines), lines.map(([, text]) => text));
+});
+
+Deno.test("storyOf() speaks of several disks in the plural, and of one line in the singular", () => {
+  const starts = [1, 4].map((node) => ["life", `node ${node} starts anew; its disk is empty`] as const);
+  assertEquals(toldBefore(...starts), ["nodes 1 and 4 start anew; their disks are empty"]);
+  const lines = Array.from({ length: 19 }, (_, i) => ["message", `node 1 to node 2: word ${i}`] as const);
+  assertEquals(toldBefore(...lines).at(-1), "(1 lesser line is left out)");
+});
+
 Deno.test("columnsOf() puts what a node does into its column, and its log under it", () => {
   const logs = [
     { node: 1, isUp: true, snapshotUpTo: 0, terms: [1, 1, 2], commitIndex: 2 },
