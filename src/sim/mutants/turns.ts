@@ -45,6 +45,25 @@ function syncsLate(): (platform: Platform) => Platform {
   };
 }
 
+/**
+ * Runs at once what a turn puts off when it has read the time of day: its flush. What `TurnClock` puts off has to wait,
+ * or the node would have no time at all, which is another bug.
+ */
+function flushesAtOnce(platform: Platform): Platform {
+  let isTurnBeginning = false;
+  return withOther(platform, {
+    now: () => {
+      isTurnBeginning = false;
+      return platform.now();
+    },
+    wallNow: () => {
+      isTurnBeginning = true;
+      return platform.wallNow();
+    },
+    soon: (run) => isTurnBeginning ? run() : platform.soon(run),
+  });
+}
+
 /** Timers as short as those by which work is done in pieces. */
 const SHORT_MS = 5;
 
@@ -60,7 +79,7 @@ export const TURN_MUTANTS: readonly Mutant[] = [
     name: "flushes-before-taking-in",
     summary: "a turn ends before what began it was taken in: what follows from that waits for the next one",
     origin: "a microtask that was taken for a call",
-    hooks: () => ({ platform: (platform) => withOther(platform, { soon: (run) => run() }) }),
+    hooks: () => ({ platform: flushesAtOnce }),
   },
   {
     name: "budget-not-renewed",
