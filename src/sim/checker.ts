@@ -240,9 +240,10 @@ export class Checker {
     const known = this.#applied[entry.index - 1];
     if (known !== undefined) {
       if (!isSameEntry(known.entry, entry)) {
+        const other = known.entry.term === entry.term ? "with other bytes" : `of term ${known.entry.term}`;
         throw new Violation(
           "state-machine-safety",
-          `node ${node} applied entry ${entry.index} of term ${entry.term}; another node applied one of term ${known.entry.term} there`,
+          `node ${node} applied entry ${entry.index} of term ${entry.term}; another node applied one ${other} there`,
         );
       }
       if (known.digest !== digest) {

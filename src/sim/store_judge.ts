@@ -29,6 +29,7 @@ import {
   StoreModel,
   toldOf,
 } from "./store_model.ts";
+import { wordsOfChanges, wordsOfOutcome, wordsOfPairs } from "./store_words.ts";
 import { Violation } from "./violation.ts";
 
 /** The store after an entry. */
@@ -81,8 +82,8 @@ export class StoreJudge {
     if (JSON.stringify(said) === JSON.stringify(expected)) return;
     throw new Violation(
       "store-as-one",
-      `entry ${entry.index} had the result ${JSON.stringify(said)}; with what was there it is ${
-        JSON.stringify(expected)
+      `entry ${entry.index} was ${wordsOfOutcome(said)}; with what was there it should be ${
+        wordsOfOutcome(expected)
       }`,
     );
   }
@@ -126,7 +127,9 @@ export class StoreJudge {
       }
       throw new Violation(
         "store-as-one",
-        `client ${client} read [${seen.join(" ")}] after entry ${index}; there was [${expected.join(" ")}]`,
+        `client ${client} read ${wordsOfPairs(seen)} after entry ${index}; there should be ${
+          wordsOfPairs(expected)
+        }`,
       );
     }
     // Entries that change nothing may be unknown to the node that is asked next.
@@ -178,9 +181,10 @@ export class WatchJudge {
     );
     this.#pieces = [];
     if (changes.length > 0 && (version !== expected?.index || told !== happened)) {
-      this.#fail(
-        `of entry ${version}: ${told}; entry ${expected?.index ?? "none"} came next: ${happened ?? ""}`,
-      );
+      const next = expected === undefined
+        ? "nothing has happened since"
+        : `the next change is entry ${expected.index} (${wordsOfChanges(happened ?? "")})`;
+      this.#fail(`of entry ${version} (${wordsOfChanges(told)}), but ${next}`);
     }
     this.toldUpTo = Math.max(this.toldUpTo, version);
     return true;

@@ -5,6 +5,7 @@
  */
 import type { LoggedTime } from "../machine/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
+import { wordsOfSpan } from "./time_words.ts";
 import { Violation } from "./violation.ts";
 import { BEGINNING_MS, WRONG_BY_MS } from "../platform/virtual/wall_clock.ts";
 
@@ -32,12 +33,18 @@ export class TimeJudge {
     if (timeMs > BEGINNING_MS + trueMs + WRONG_BY_MS) {
       throw new Violation(
         "time-by-majority",
-        `node ${node} was told that it is ${timeMs} ms since 1970, which one clock alone shows`,
+        `node ${node} was told that it is ${
+          wordsOfSpan(timeMs - BEGINNING_MS - trueMs)
+        } later than it really is, which one clock alone shows`,
       );
     }
     // A node that has started again is back at its snapshot.
     if (before === undefined || lastApplied < before.lastApplied) return;
     if (timeMs >= before.time.timeMs && elapsedMs >= before.time.elapsedMs) return;
-    throw new Violation("time-goes-on", `node ${node} was told that time has gone back`);
+    const backMs = Math.max(before.time.timeMs - timeMs, before.time.elapsedMs - elapsedMs);
+    throw new Violation(
+      "time-goes-on",
+      `node ${node} was told that time has gone back by ${wordsOfSpan(backMs)}`,
+    );
   }
 }

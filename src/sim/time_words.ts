@@ -1,0 +1,12 @@
+/**
+ * How far a clock is off, in a unit that people can grasp.
+ *
+ * @module
+ */
+
+const UNITS = [["years", 365 * 86_400_000], ["days", 86_400_000], ["minutes", 60_000], ["s", 1_000]] as const;
+
+export function wordsOfSpan(spanMs: number): string {
+  const [unit, unitMs] = UNITS.find(([, ms]) => spanMs >= 2 * ms) ?? ["ms", 1];
+  return `${Math.round(spanMs / unitMs)} ${unit}`;
+}
