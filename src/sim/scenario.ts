@@ -51,6 +51,8 @@ export interface ScenarioOptions {
   readonly source: string;
   /** Settings that differ from those of all scenarios. */
   readonly settings?: Partial<Settings>;
+  /** The lines of the trace that its story must not leave out. */
+  readonly stresses?: RegExp;
   /** The promise that no server can keep here: the scenario fails unless the checker sees it broken. */
   readonly breaks?: InvariantName;
 }
@@ -130,6 +132,9 @@ export function runScenario(
     judgeHistory(world);
   });
   const failure = end === undefined || end.invariant === "expectation" ? unmet ?? end : end;
+  const lines = failure !== undefined && failure === unmet
+    ? world.trace.lines.slice(0, linesUpToUnmet)
+    : world.trace.lines;
   const operations = operationsOf(world);
   return {
     scenario: scenario.name,
@@ -138,9 +143,7 @@ export function runScenario(
     plan: [],
     failure: scenario.breaks === undefined ? failure : failureToNotice(world, scenario.breaks, failure),
     traceHash: world.trace.hash,
-    lines: failure !== undefined && failure === unmet
-      ? world.trace.lines.slice(0, linesUpToUnmet)
-      : world.trace.lines,
+    lines: lines.map((line) => scenario.stresses?.test(line.text) ? { ...line, kind: "deed" } : line),
     logs: records ? logsOf(world) : [],
     simulatedMs: world.queue.nowMs,
     events: world.events,

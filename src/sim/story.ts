@@ -42,6 +42,7 @@ const WEIGHTS: Readonly<Record<TraceKind, number>> = {
   log: 6,
   life: 6,
   fault: 7,
+  deed: 100,
 };
 
 /** What a scenario is to show, and where that is stated. */
@@ -58,7 +59,9 @@ export function storyOf(result: RunResult, failure: Failure | undefined, lesson?
   const { lines, leftOut } = tellingLines(result, failure);
   const lesser = leftOut === 1 ? "1 lesser line is" : `${leftOut} lesser lines are`;
   const note = leftOut === 0 ? [] : [`            (${lesser} left out)`];
-  const end = failure === undefined ? [] : sentencesOfEnd(failure, lesson);
+  // A failure has the time at which its turn began; a message of that turn leaves later.
+  const atMs = Math.max(failure?.atMs ?? 0, lines.at(-1)?.atMs ?? 0);
+  const end = failure === undefined ? [] : sentencesOfEnd({ ...failure, atMs }, lesson);
   return [...lines.map(sentenceOfLine), ...note, ...end];
 }
 
@@ -184,7 +187,9 @@ function weigher(failure: Failure | undefined, isEachFaultNeeded: boolean): (lin
   const isAboutVotes = /\bvote|\bstands for|\blead/.test(detail);
   /** How often something of the kind was said: the tenth attempt tells less than the first. */
   const counts = new Map<string, number>();
+  let isCommitTold = false;
   return ({ kind, text }) => {
+    if (kind === "deed") return WEIGHTS.deed;
     // Who could win is asked before each election, and what follows is the answer; heartbeats say that nothing happens.
     if (/would (not )?(you )?vote|to preCandidate|preCandidate to follower|still lead/.test(text)) return 0;
     // Where a client asked in vain it asks again.
@@ -195,6 +200,11 @@ function weigher(failure: Failure | undefined, isEachFaultNeeded: boolean): (lin
     if (isAboutVotes && term !== undefined && new RegExp(`term ${term}\\b`).test(text)) weight += 2;
     if (entry !== undefined && mentionsEntry(text, Number(entry))) weight += 3;
     if (kind === "fault" && isEachFaultNeeded) return weight;
+    // The first commit of the entry is what a later loss is measured by, however many others came before.
+    if (kind === "commit" && !isCommitTold && mentionsEntry(text, Number(entry))) {
+      isCommitTold = true;
+      return weight + 3;
+    }
     const manner = text.replace(/\d+/g, "#");
     const count = (counts.get(manner) ?? 0) + 1;
     counts.set(manner, count);

@@ -22,6 +22,8 @@ export type TraceKind =
   | "lost"
   /** Between a client and a node. */
   | "client"
+  /** What a scenario is about: a story keeps it before all else. */
+  | "deed"
   | "note";
 
 /** One thing that happened, for people. */
