@@ -180,36 +180,19 @@ function replayOf({ nodes, mutant, scenario }: SimOptions, seed: number): string
 function listMutants(io: CliIo, isJson: boolean): number {
   const exhibits = MUTANTS.map((mutant) => {
     const exhibit = exhibitOf(mutant);
-    const scenario = scenarioNamed(exhibit?.scenario ?? "");
+    const scenario = scenarioNamed(exhibit.scenario);
     // Of "Raft §5.4.1; drafty #2" only the first part is shown, which is the paper.
-    const section = scenario?.source.split(/[;:]/)[0] ?? sectionOf(mutant.origin);
-    const breaks = exhibit?.breaks === undefined ? null : titleOf(exhibit.breaks);
-    return { bug: mutant.name, section, scenario: scenario?.name ?? null, breaks };
+    const section = scenario?.source.split(/[;:]/)[0] ?? null;
+    return { bug: mutant.name, section, scenario: exhibit.scenario, breaks: titleOf(exhibit.breaks) };
   });
   if (isJson) {
     io.out(jsonLine(exhibits));
     return 0;
   }
-  const rows = exhibits.map(({ bug, section, scenario, breaks }) => [
-    bug,
-    section,
-    scenario ?? "(by seeds)",
-    breaks,
-  ]);
+  const rows = exhibits.map(({ bug, section, scenario, breaks }) => [bug, section, scenario, breaks]);
   io.out(table(["bug", "section", "scenario", "breaks"], rows, io));
   io.out("\ndrafty sim --bug NAME puts one back, says what is wrong with it, and tells what comes of it.\n");
   return 0;
-}
-
-/**
- * The section of the paper or the dissertation in an origin: "section 6: two majorities" and "thesis, 4.1" have one,
- * "etcd #1" has none.
- */
-function sectionOf(origin: string): string | null {
-  const [, section, thesis, figure] = /section ([\d.]*\d)|thesis, ([\d.]*\d)|(Figure \d+)/.exec(origin) ?? [];
-  if (section !== undefined) return `Raft §${section}`;
-  if (thesis !== undefined) return `thesis §${thesis}`;
-  return figure === undefined ? null : `Raft ${figure}`;
 }
 
 function listScenarios(io: CliIo): number {

@@ -60,7 +60,7 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     : name !== undefined
     ? scenario
     : mutant !== undefined && seed === undefined
-    ? scenarioNamed(exhibitOf(mutant)?.scenario ?? "")
+    ? scenarioNamed(exhibitOf(mutant).scenario)
     : undefined;
   const tracePath = given.values.get("trace");
   if (tracePath !== undefined && seeds > 1 && mutant === undefined && told === undefined) {

@@ -46,6 +46,8 @@ export class Machine {
   #life = 0;
   /** The options in its unit file. */
   readonly flags = { isRejoining: false, isNewCluster: false };
+  /** The feature levels of its program, if a scenario has upgraded it. */
+  levels: readonly string[] | undefined;
   /** Whether it has ever had anything on its disk. */
   hasDisk = false;
   /** The members that it was told of when it was to join. */
@@ -87,6 +89,10 @@ export class Machine {
 
   get port(): number {
     return this.#port;
+  }
+
+  get wallClock(): LocalClock["wall"] {
+    return this.#clock.wall;
   }
 
   get replica(): WatchedReplica | undefined {
@@ -131,12 +137,13 @@ export class Machine {
     }
     const listensAt = addressAt(this.#port);
     const members = this.#joined ?? beginningOf(settings.nodes);
+    const store = this.#hooks.makeStore?.() ?? new Store();
     const node = new Node(nodeOptions(this.id, settings, members, this.flags), {
       platform: this.#hooks.platform?.(process) ?? process,
       log: () => {},
       addresses: { listensAt },
       hostFacts: () => ({ version: "", uptimeMs: 0, freeBytes: 0, warnings: [] }),
-      store: this.#hooks.makeStore?.() ?? new Store(),
+      store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
       makeReplica: (...parts) => this.#makeReplica(process, ...parts),
       ended: (end, error) => this.#onEnd(error ?? end, "running"),
     });

@@ -17,6 +17,8 @@ import { type FaultRates, NO_FAULTS } from "./settings.ts";
 import { type SingleRequest, SingleRequests } from "./single_requests.ts";
 import { StageDirectories } from "./stage_directories.ts";
 import { StageMembers } from "./stage_members.ts";
+import { StageStore } from "./stage_store.ts";
+import { StageWallClocks } from "./stage_wall_clocks.ts";
 import { Violation } from "./violation.ts";
 import type { World } from "./world.ts";
 
@@ -37,6 +39,9 @@ export class Stage {
   readonly members: StageMembers;
   /** What people do to data directories. */
   readonly directories: StageDirectories;
+  /** Atomics, leases and watches. */
+  readonly store: StageStore;
+  readonly wallClocks: StageWallClocks;
   /** For what a scenario leaves to chance itself. */
   readonly random: Random;
   readonly #world: World;
@@ -55,6 +60,8 @@ export class Stage {
     this.directories = new StageDirectories(world);
     this.random = new Random(seed, "scenario");
     this.#client = world.addClient();
+    this.store = new StageStore(world, this.#client, this);
+    this.wallClocks = new StageWallClocks(world);
     world.setRestarts(false);
     world.streams.watch = this.#letters.watch;
   }
@@ -300,18 +307,6 @@ export class Stage {
     return answer.type === "GetResponse" && answer.found ? new TextDecoder().decode(answer.value) : undefined;
   }
 
-  /** How many pairs a node has, which sends all of them in as many pages as it takes. */
-  countPairs({ at }: Required<At>): number {
-    let [count, isWhole] = [0, false];
-    this.#world.ask(0, at, { type: "DataRequest", mode: "leader" }, (answer) => {
-      if (answer === "refused" || answer.type !== "DataResponse") return;
-      count += answer.pairs.length;
-      isWhole = !answer.more;
-    });
-    this.until(`node ${at} has sent all pairs`, () => isWhole);
-    return count;
-  }
-
   /** Sends a write to one node, once, and lets no time pass. */
   beginPut(key: string, value: string, { at }: Required<At>): SingleRequest {
     this.#keys.add(key);
@@ -395,6 +390,11 @@ export class Stage {
   /** Messages that were dropped or held so far. */
   get interceptedCount(): number {
     return this.#letters.count;
+  }
+
+  /** Adds a line to the story, for what no message shows. */
+  tell(text: string): void {
+    this.#world.trace.say(this.#world.queue.nowMs, () => text, "deed");
   }
 
   /** Fails unless it is so; `seen` is what there was instead. */

@@ -256,7 +256,7 @@ export class StoreClient {
 }
 
 /** A command or question of the store: what it is, and its fields. */
-function encoded<T>(number: number, schema: Schema<T>, fields: T): Uint8Array {
+export function encoded<T>(number: number, schema: Schema<T>, fields: T): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(0);
   writer.u8(number);

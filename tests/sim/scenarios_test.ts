@@ -5,9 +5,10 @@
  */
 import { assert, assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
+import { INVARIANTS } from "../../src/sim/invariants.ts";
 import type { Mutant } from "../../src/sim/mutant.ts";
 import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
-import { mutantNamed } from "../../src/sim/mutants/mod.ts";
+import { mutantNamed, MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { scenario, type ScenarioResult } from "../../src/sim/scenario.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 
@@ -145,6 +146,13 @@ for (const [name, bug] of pairs) {
     }
   });
 }
+
+Deno.test("EXHIBITS has a scenario and an invariant for every bug", () => {
+  assertEquals(Object.keys(EXHIBITS).sort(), MUTANTS.map(({ name }) => name).sort());
+  for (const [bug, { scenario, breaks }] of Object.entries(EXHIBITS)) {
+    assert(scenarioNamed(scenario) !== undefined && breaks in INVARIANTS, bug);
+  }
+});
 
 Deno.test("SCENARIOS has each required scenario, and no name twice", () => {
   const names = SCENARIOS.map((each) => each.name);

@@ -60,14 +60,29 @@ Deno.test("drafty sim --bug with seeds tells the story of a failure and how to s
   assertStringIncludes(again.out, 'breaks "committed-on-quorum"');
 });
 
-Deno.test("drafty sim --bug shows each bug that has a scenario on a page, with the deed and the promise", async () => {
+/** Lines without which these stories would not explain their ends. */
+const DEEDS: Readonly<Record<string, string>> = {
+  "ttl-cut-short": 'set "x" = "1" with a TTL of 4 s',
+  "renewal-forgotten": "renew lease 3",
+  "watch-skips": 'but the next change is entry 4 (set "x" = "b")',
+  "time-by-one-clock": "has its clock set",
+  "believes-any-number": "a damaged heartbeat, with term 9007199254740991",
+  "batch-parted-on-its-way": "node 1 to node 2: append entries 3 to 4",
+  "syncs-after-sending": "to node 1: I have your log of term 1 up to entry 3",
+  "stale-life-counts": "what node 4 said before it lost its disk",
+  "earlier-life-counts": "node 1 has committed up to entry 5",
+  "level-raised-early": "has raised the log to version 9.0.0",
+};
+
+Deno.test("drafty sim --bug shows each bug on a page, with the deed and the promise", async () => {
   for (const [bug, { scenario, breaks }] of Object.entries(EXHIBITS)) {
     const { exitCode, out } = await run("sim", "--bug", bug);
     assertEquals(exitCode, 1, bug);
     const lines = out.trimEnd().split("\n");
     assert(lines.length <= 30, `${bug} takes ${lines.length} lines`);
     assertStringIncludes(out, `\nscenario ${scenario}: `);
-    assertStringIncludes(out, `\nThis breaks ${titleOf(breaks ?? "expectation")}: `, bug);
+    assertStringIncludes(out, `\nThis breaks ${titleOf(breaks)}: `, bug);
+    assertStringIncludes(out, DEEDS[bug] ?? "", bug);
   }
 });
 

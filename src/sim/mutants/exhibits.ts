@@ -1,7 +1,7 @@
 /**
  * The museum: in which scenario each bug is shown, and which promise is seen to break there. A reader of the paper
  * knows the scenario, and it takes milliseconds; a seed that happens to meet the bug takes luck, and has to be shrunk.
- * The tests hold each line of this. A bug that has none is looked for on seeds.
+ * The tests hold each line of this, and that every bug has one.
  *
  * @module
  */
@@ -10,8 +10,8 @@ import type { Mutant } from "../mutant.ts";
 
 export interface Exhibit {
   readonly scenario: string;
-  /** "expectation" is what the scenario itself shows. Unknown for a bug that names its scenario and is not listed. */
-  readonly breaks?: InvariantName;
+  /** "expectation" is what the scenario itself shows. */
+  readonly breaks: InvariantName;
 }
 
 export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
@@ -69,14 +69,14 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "awaits-the-former-snapshot": { scenario: "older-snapshot-of-the-next-leader", breaks: "expectation" },
   "waiting-entries-outlive-a-snapshot": { scenario: "full-disk-then-snapshot", breaks: "no-crash" },
   "waiting-term-goes-with-the-entries": { scenario: "full-disk-then-snapshot", breaks: "sync-before-send" },
-  "waiting-writes-slip": { scenario: "length-field-flip", breaks: "acknowledged-is-committed" },
+  "waiting-writes-slip": { scenario: "each-write-its-own-result", breaks: "acknowledged-is-committed" },
   "block-edge-shows-neighbour": { scenario: "length-field-flip", breaks: "log-matching" },
   "full-batch-written-short": { scenario: "together-or-not-at-all", breaks: "sync-before-send" },
   "ring-of-results-too-short": { scenario: "retry-duplicate", breaks: "sessions-apply-once" },
   "last-page-lost": { scenario: "torn-snapshot", breaks: "expectation" },
   "keeps-log-after-snapshot": { scenario: "two-snapshots", breaks: "index-order" },
   "earlier-life-counts": { scenario: "old-directory-back", breaks: "leader-completeness" },
-  "begins-twice": { scenario: "begins-once" },
+  "begins-twice": { scenario: "begins-once", breaks: "expectation" },
   "begins-before-committed": { scenario: "begins-once", breaks: "expectation" },
   "old-word-commits-new-life": { scenario: "new-life-needs-the-others", breaks: "expectation" },
   "stands-without-its-life": { scenario: "begun-and-behind", breaks: "leader-completeness" },
@@ -103,8 +103,27 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "read-confirmation-kept": { scenario: "read-under-the-next-leader", breaks: "linearizability" },
   "answers-to-an-earlier-life": { scenario: "answer-to-an-earlier-life", breaks: "reads-say-how-old" },
   "snapshot-of-a-moving-state": { scenario: "snapshot-while-writing", breaks: "equal-digest" },
+  "believes-any-number": { scenario: "last-term", breaks: "availability" },
+  "budget-not-renewed": { scenario: "long-answer", breaks: "expectation" },
+  "batch-parted-on-its-way": { scenario: "whole-batch", breaks: "availability" },
+  "one-session-for-a-batch": { scenario: "batch-of-two-clients", breaks: "expectation" },
+  "log-shares-the-read-buffer": { scenario: "one-append-after-another", breaks: "state-machine-safety" },
+  "syncs-after-sending": { scenario: "power-cut-before-the-sync", breaks: "recovery-is-exact" },
+  "flushes-before-taking-in": { scenario: "nothing-waits-for-a-turn", breaks: "requests-are-answered" },
+  "atomic-without-checks": { scenario: "lost-update", breaks: "store-as-one" },
+  "atomic-by-halves": { scenario: "refused-atomic", breaks: "store-as-one" },
+  "ttl-cut-short": { scenario: "time-to-live", breaks: "store-as-one" },
+  "renewal-forgotten": { scenario: "renewed-lease", breaks: "store-as-one" },
+  "watch-skips": { scenario: "watch-goes-on", breaks: "watches-miss-nothing" },
+  "watch-repeats": { scenario: "watch-goes-on", breaks: "watches-miss-nothing" },
+  "level-raised-early": { scenario: "one-node-upgraded", breaks: "no-crash" },
+  "time-by-one-clock": { scenario: "clock-years-ahead", breaks: "time-by-majority" },
+  "time-goes-back": { scenario: "clocks-set-back", breaks: "time-goes-on" },
+  "time-passes-twice": { scenario: "time-told-once", breaks: "time-passes-once" },
 };
 
-export function exhibitOf({ name, scenario }: Mutant): Exhibit | undefined {
-  return EXHIBITS[name] ?? (scenario === undefined ? undefined : { scenario });
+export function exhibitOf({ name }: Mutant): Exhibit {
+  const exhibit = EXHIBITS[name];
+  if (exhibit === undefined) throw new RangeError(`the bug ${name} has no exhibit; add one to EXHIBITS`);
+  return exhibit;
 }

@@ -139,7 +139,7 @@ export const CLIENT_SCENARIOS = [
     const value = "x".repeat(60_000);
     for (let i = 0; i < 20; i++) c.put(`long${i}`, `${i}${value}`);
     const term = c.term(1);
-    c.expectSame("the number of pairs", c.countPairs({ at: 1 }), 20);
+    c.expectSame("the number of pairs", c.store.countPairs({ at: 1 }), 20);
     c.expect("node 1 leads on", c.leader === 1 && c.term(1) === term);
   }),
 

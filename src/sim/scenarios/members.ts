@@ -121,7 +121,13 @@ export const MEMBER_SCENARIOS = [
     c.elect(1);
     c.members.add(4);
     c.members.untilVoters(1, [1, 2, 3, 4]);
-    const old = c.hold((message, from) => from === 4 && message.type === "AppendEntriesResponse");
+    let heldUpTo = 0;
+    const old = c.hold((message, from) => {
+      if (from !== 4 || message.type !== "AppendEntriesResponse") return false;
+      heldUpTo = Math.max(heldUpTo, message.matchIndex);
+      return true;
+    });
+    c.tell("from now on the acknowledgements of node 4 are held up in the network");
     for (let i = 0; i < 10; i++) c.put("x", `${i}`);
     c.members.remove(4);
     c.until("node 4 has gone", () => c.members.isAway(4));
@@ -129,6 +135,7 @@ export const MEMBER_SCENARIOS = [
     const entries = c.drop((message, _from, to) => hasEntries(message) && to === 4);
     c.members.add(4);
     c.advance(500); // it has begun, and has nothing
+    c.tell(`node 1 gets what node 4 said before it lost its disk: I have your log up to entry ${heldUpTo}`);
     old.release();
     c.advance(20);
     c.expectSame("what node 1 believes that node 4 has", c.view(1)?.progress?.get(4)?.matchIndex, 0);
@@ -299,5 +306,19 @@ export const MEMBER_SCENARIOS = [
     c.put("x", "1");
     c.settle();
     c.expect("node 1 takes part", c.view(1)?.role !== "rejoining");
+  }),
+
+  scenario("one-node-upgraded", {
+    nodes: 3,
+    says: "the log takes nothing of a new version until all members run that version",
+    source: "drafty: rolling upgrades",
+  }, (c) => {
+    c.store.upgrade(1, "9.0.0");
+    c.elect(1);
+    const isRaised = () => (c.view(1)?.configuration.levels?.length ?? 0) > 0;
+    for (let ms = 0; ms < 500 && !isRaised(); ms++) c.advance(1);
+    if (isRaised()) c.tell("node 1 has raised the log to version 9.0.0, which no other node runs");
+    c.put("x", "1", { at: 1 });
+    c.settle();
   }),
 ];

@@ -13,6 +13,9 @@ import { CLIENT_SCENARIOS } from "./clients.ts";
 import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
+import { STORE_SCENARIOS } from "./store.ts";
+import { TIME_SCENARIOS } from "./time.ts";
+import { TURN_SCENARIOS } from "./turns.ts";
 import { TRANSFER_SCENARIOS } from "./transfers.ts";
 import { UNLOADED_SCENARIOS } from "./unloaded.ts";
 import { VOTE_SCENARIOS } from "./votes.ts";
@@ -31,6 +34,9 @@ export const SCENARIOS: readonly Scenario[] = [
   ...MEMBER_SCENARIOS,
   ...TRANSFER_SCENARIOS,
   ...NUMBER_SCENARIOS,
+  ...STORE_SCENARIOS,
+  ...TIME_SCENARIOS,
+  ...TURN_SCENARIOS,
   ...EXHIBIT_SCENARIOS,
 ];
 

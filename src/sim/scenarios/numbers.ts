@@ -87,4 +87,26 @@ export const NUMBER_SCENARIOS = [
       c.expect("all nodes run", down.length === 0, { down, damaged });
     }
   }),
+
+  scenario("last-term", {
+    nodes: 3,
+    says: "a term that no cluster can have reached is not believed, for no election could follow it",
+    source: "decision 0015",
+    stresses: /goes from leader to follower/,
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    const term = Number.MAX_SAFE_INTEGER;
+    const damage = c.distort((message, from, to) => {
+      if (message.type !== "AppendEntriesRequest") return undefined;
+      c.tell(
+        `node ${from} to node ${to}: a damaged heartbeat, with term ${term} in the place of ${message.term}`,
+      );
+      return { ...message, term };
+    });
+    c.until("a heartbeat is damaged", () => damage.count > 0);
+    damage.end();
+    c.advance(3_000);
+    c.expect("somebody leads", c.leader !== 0, { terms: c.nodes.map((node) => c.term(node)) });
+  }),
 ];
