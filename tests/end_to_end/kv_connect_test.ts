@@ -25,9 +25,14 @@ function npmFolder(): Promise<string> {
   return installed ??= install("@deno/kv@0.14.0", "unstorage@1.17.6");
 }
 
-async function install(...packages: string[]): Promise<string> {
+function temporaryFolder(): string {
   const folder = Deno.makeTempDirSync({ prefix: "drafty-deno-kv-" });
   addEventListener("unload", () => Deno.removeSync(folder, { recursive: true }));
+  return folder;
+}
+
+async function install(...packages: string[]): Promise<string> {
+  const folder = temporaryFolder();
   const flags = ["--omit=optional", "--no-audit", "--no-fund", "--no-package-lock"];
   await run("npm", ["install", "--prefix", folder, ...flags, ...packages]);
   return folder;
@@ -77,6 +82,25 @@ testOnProcesses("unstorage runs on it under Node and under Deno, with its own dr
     assertEquals(await runInDeno(program, urlOf(cluster, 2)), expected);
   });
 }, nodeProblem);
+
+testOnProcesses(
+  "RxDB runs on it with its own storage, and finds at one node what it wrote at another",
+  async () => {
+    const folder = temporaryFolder();
+    // The storage imports one constant of RxDB from "rxdb-old", which is not among its dependencies.
+    const dependencies = { rxdb: "17.6.0", "rxdb-old": "npm:rxdb@17.6.0", rxjs: "7.8.2" };
+    await Deno.writeTextFile(`${folder}/package.json`, JSON.stringify({ dependencies }));
+    await Deno.writeTextFile(`${folder}/deno.json`, "{}");
+    // npm takes several times as long for these.
+    await run(Deno.execPath(), ["install", "--quiet", "--config", `${folder}/deno.json`]);
+    const program = `${folder}/documents.mjs`;
+    await Deno.copyFile(fileOf("kv_documents.mjs"), program);
+    await withCluster({ hasHttp: true }, async (cluster) => {
+      const seen = JSON.parse(await runInDeno(program, urlOf(cluster, 1), urlOf(cluster, 2)));
+      assertEquals(seen, { inserted: 250, twice: "CONFLICT", count: 249, dear: ["b247", "b248", "b1"] });
+    });
+  },
+);
 
 testOnProcesses(
   "the results are the same while the other nodes are killed and stand still in turn",
