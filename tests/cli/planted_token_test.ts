@@ -1,7 +1,10 @@
 /**
- * A token is where it was put, and nowhere else: real processes use one while the test looks for it.
+ * A token and the private keys of nodes are where they were put, and nowhere else: real processes use them while the
+ * test looks for them.
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { createPrivateKey } from "node:crypto";
+import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
@@ -16,24 +19,24 @@ function drafty(args: readonly string[]) {
   return commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE });
 }
 
-/** The files of processes that hold the token. Those of others cannot be read, and those of this test do not count. */
-function processFilesWith(token: string, file: "cmdline" | "environ"): string[] {
+/** The files of processes that hold the secret. Those of others cannot be read, and those of this test do not count. */
+function processFilesWith(secret: string, file: "cmdline" | "environ"): string[] {
   return [...Deno.readDirSync("/proc")].map(({ name }) => name)
     .filter((name) => /^\d+$/.test(name) && name !== `${Deno.pid}`)
     .flatMap((pid) => {
       try {
-        return Deno.readTextFileSync(`/proc/${pid}/${file}`).includes(token) ? [pid] : [];
+        return Deno.readTextFileSync(`/proc/${pid}/${file}`).includes(secret) ? [pid] : [];
       } catch {
         return []; // it has ended, or is somebody else's
       }
     });
 }
 
-function filesWith(token: string, folder: string): string[] {
-  const bytes = new TextEncoder().encode(token);
+function filesWith(secret: string | Uint8Array, folder: string): string[] {
+  const bytes = typeof secret === "string" ? new TextEncoder().encode(secret) : secret;
   return [...Deno.readDirSync(folder)].flatMap(({ name, isDirectory }) => {
     const path = `${folder}/${name}`;
-    if (isDirectory) return filesWith(token, path);
+    if (isDirectory) return filesWith(secret, path);
     return indexOf(Deno.readFileSync(path), bytes) < 0 ? [] : [path];
   });
 }
@@ -47,13 +50,19 @@ function indexOf(all: Uint8Array, part: Uint8Array): number {
 
 Deno.test({
   name: named(
-    "a token is in no log, error, command line, environment, page, metric, data directory or export",
+    "tokens and private keys are in no log, error, command line, environment, page, metric, data directory or export",
   ),
   ignore: !isAllowed || Deno.build.os !== "linux",
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-planted-" });
     const lines: string[] = [];
-    const cluster = new LocalCluster(folder, 3, drafty, { onLine: (line) => lines.push(line) });
+    const tls = new TlsFiles(folder);
+    await tls.addAuthority();
+    await tls.certify(3);
+    const cluster = new LocalCluster(folder, 3, drafty, {
+      tables: tls.table,
+      onLine: (line) => lines.push(line),
+    });
     const print = async (...args: string[]) => {
       const { out, err } = await run(...args);
       return out + err;
@@ -71,7 +80,12 @@ Deno.test({
       for (const { address } of cluster.nodes) cluster.start(address.id);
       const [node] = cluster.nodes;
       assert(node !== undefined);
-      using client = new DraftyClient({ servers: cluster.servers, token, timeoutMs: LIMIT_MS });
+      using client = new DraftyClient({
+        servers: cluster.servers,
+        token,
+        tls: { ca: tls.ca },
+        timeoutMs: LIMIT_MS,
+      });
       await client.put("k", "v");
       const asking = ["--config", config, "--token-file", tokenFile];
       const watching = drafty(["client", "watch", "k", ...asking]);
@@ -82,9 +96,13 @@ Deno.test({
         stderr: "null",
       }).spawn();
       const headers = { authorization: `Bearer ${token}`, accept: "text/html,*/*" };
-      const pages = ["/", "/status", "/metrics", "/recent", "/readyz", "/nowhere"].map(async (path) => {
-        return await (await fetch(`${node.kvUrl}${path}`, { headers })).text();
-      });
+      using http = Deno.createHttpClient({ caCerts: [tls.ca] });
+      const url = `https://localhost:${node.address.httpPort}`;
+      const pages = ["/", "/page/picture", "/status", "/metrics", "/recent", "/readyz", "/nowhere"].map(
+        async (path) => {
+          return await (await fetch(`${url}${path}`, { headers, client: http })).text();
+        },
+      );
       const wrong = `${folder}/wrong.token`;
       Deno.writeTextFileSync(wrong, `${token}x`);
       const printed = await Promise.all([
@@ -108,9 +126,23 @@ Deno.test({
 
       const said = { lines, printed, client: Deno.inspect(client, { depth: 20, showHidden: true }) };
       assert(lines.some((line) => line.includes("client-request")), lines.join("\n"));
-      assertEquals(JSON.stringify(said).includes(token), false);
-      assertEquals([processFilesWith(token, "cmdline"), processFilesWith(token, "environ")], [[], []]);
-      assertEquals(filesWith(token, folder), [tokenFile]);
+      const assertOnlyIn = (files: string[], secret: string) => {
+        assertEquals(JSON.stringify(said).includes(secret), false);
+        assertEquals([processFilesWith(secret, "cmdline"), processFilesWith(secret, "environ")], [[], []]);
+        assertEquals(filesWith(secret, folder), files);
+      };
+      assertOnlyIn([tokenFile], token);
+      for (const { address } of cluster.nodes) {
+        const keyFile = `${folder}/tls/node-${address.id}.key`;
+        const pem = Deno.readTextFileSync(keyFile);
+        // One line, because a log would write the ends of lines in another way. The secret number begins in it.
+        assertOnlyIn([keyFile], pem.split("\n")[1] ?? "");
+        // A key that was parsed would show in other forms.
+        const { d = "" } = createPrivateKey(pem).export({ format: "jwk" });
+        const number = Uint8Array.fromBase64(d, { alphabet: "base64url" });
+        for (const text of [d, number.toHex()]) assertOnlyIn([], text);
+        assertEquals(filesWith(number, folder), []);
+      }
     } finally {
       await cluster.killAll();
       Deno.removeSync(folder, { recursive: true });
