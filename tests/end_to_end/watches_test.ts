@@ -47,6 +47,7 @@ testOnProcesses(
           const leader = cluster.node(await cluster.waitForLeader());
           const lagging = cluster.nodes.find(({ id }) => id !== leader.id);
           await leader.kill();
+          console.log(`leader ${round} died after ${written.length} changes`);
           await cluster.waitForLeader();
           await leader.start();
           await cluster.waitUntilFollows(leader.id);
