@@ -10,6 +10,9 @@ import { Refusal } from "./refusals.ts";
 const MAX_BODY_BYTES = 2_000_000;
 /** The limit for all bodies that are being received together. */
 const MAX_BYTES_AT_ONCE = 64 * 1024 * 1024;
+/** Some of it is for short bodies only: a few long ones that stall must not stop every get. */
+const RESERVED_BYTES = 16 * 1024 * 1024;
+const SHORT_BODY_BYTES = 4 * 1024;
 /** One timer checks all bodies, at this interval. A timer for each would cost more than a short body does. */
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
@@ -35,7 +38,8 @@ export class BodyReader {
     // The size that the client gives, or else the greatest that a body can have.
     const byteCount = length === null ? MAX_BODY_BYTES : Number(length);
     if (byteCount > MAX_BODY_BYTES) throw tooLong();
-    if (this.#bytesAtOnce + byteCount > MAX_BYTES_AT_ONCE) {
+    const maxBytes = MAX_BYTES_AT_ONCE - (byteCount > SHORT_BODY_BYTES ? RESERVED_BYTES : 0);
+    if (this.#bytesAtOnce + byteCount > maxBytes) {
       throw new Refusal(503, "too much is sent to this node at once; nothing was done");
     }
     this.#bytesAtOnce += byteCount;

@@ -1,0 +1,16 @@
+import { assertEquals, assertThrows } from "@std/assert";
+import { BodyReader } from "../../src/gateways/kv_connect/bodies.ts";
+import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+
+function requestOf(byteCount: number, body: BodyInit): Request {
+  return new Request("http://node/", { method: "POST", headers: { "content-length": `${byteCount}` }, body });
+}
+
+Deno.test("long bodies that stall leave room for short ones", async () => {
+  const reader = new BodyReader({ wallMs: () => 0, after: () => () => {} });
+  const stallMany = () => {
+    for (let count = 0; count < 100; count++) void reader.read(requestOf(1024 * 1024, new ReadableStream()));
+  };
+  assertThrows(stallMany, Refusal, "too much is sent");
+  assertEquals(await reader.read(requestOf(1, Uint8Array.of(7))), Uint8Array.of(7));
+});
