@@ -13,7 +13,7 @@ import { EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { pairJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
-import { callsOf, requireCluster, storeOf } from "./store_access.ts";
+import { callsOf, ignoreForbidden, requireCluster, storeOf } from "./store_access.ts";
 import { openOutput, type TextOutput } from "./text_files.ts";
 import { spaceOf } from "./typed_keys.ts";
 
@@ -44,8 +44,9 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
     throw new UsageError("--everything and --db exclude each other; give one of them");
   }
   await requireCluster(context);
-  const databases = given.values.has("db") ? [] : await filledDatabases(context);
-  const [spaces, leftOut] = isEverything ? [["", ...databases], []] : [[spaceOf(given)], databases];
+  const spaces = isEverything ? ["", ...await filledDatabases(context)] : [spaceOf(given)];
+  const isChosen = isEverything || given.values.has("db");
+  const leftOut = isChosen ? [] : await filledDatabases(context).catch(ignoreForbidden) ?? [];
   await using output = await openOutput(path, io);
   const progress = new Progress("exported", (text) => io.err(text));
   const headers: ExportHeader["export"][] = [];

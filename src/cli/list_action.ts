@@ -7,7 +7,7 @@ import type { Entry, Selector } from "../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import { JsonArray, jsonLine } from "./json.ts";
-import { storeOf } from "./store_access.ts";
+import { ignoreForbidden, storeOf } from "./store_access.ts";
 import { jsonOfKey, keyText, spaceOf, typedKeys } from "./typed_keys.ts";
 import { valueJson, valueLine } from "./typed_values.ts";
 import { wholeNumber } from "./values.ts";
@@ -77,8 +77,10 @@ async function print(
 export async function tellOtherKeys(context: ActionContext): Promise<void> {
   if (context.isJson) return;
   const store = storeOf(context);
-  if (await store.count({}) > 0) return;
-  const filled = (await store.databases()).filter(({ pairCount }) => pairCount > 0);
+  if (await store.count({}).catch(ignoreForbidden) !== 0) return;
+  const filled = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ pairCount }) =>
+    pairCount > 0
+  );
   if (filled.length === 0) return;
   const names = filled.map(({ space, pairCount }) => `${space} has ${pairCount}`).join(", ");
   context.io.err(

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyStore, runtimePlatform, StoreCalls } from "../client/mod.ts";
+import { DraftyStore, ForbiddenError, runtimePlatform, StoreCalls } from "../client/mod.ts";
 import { DEFAULT_TIMEOUT_MS } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 
@@ -20,4 +20,9 @@ export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
 /** A command that may take minutes does not wait so long, and in silence, for a cluster that is not there. */
 export async function requireCluster({ client, given }: ActionContext): Promise<void> {
   if (!given.values.has("timeout")) await client.members({ timeoutMs: DEFAULT_TIMEOUT_MS });
+}
+
+/** For what only a hint needs: a token that may not ask for it gets no hint, and no error. */
+export function ignoreForbidden(error: unknown): undefined {
+  if (!(error instanceof ForbiddenError)) throw error;
 }

@@ -15,9 +15,15 @@ testOnProcesses("commands use TLS however they have found their node", async () 
   await tls.addAuthority();
   await tls.certify(1);
   const ports = freePorts("127.0.0.1", 2);
-  Deno.writeTextFileSync(`${folder.path}/cluster.toml`, `${clusterToml(1, ports)}\n${tls.table}`);
+  const access = '[access]\ntokens = "tokens.toml"\n';
+  Deno.writeTextFileSync(`${folder.path}/cluster.toml`, `${clusterToml(1, ports)}\n${tls.table}${access}`);
+  await folder.run("drafty token add plain --role write --native > token");
   await using _node = folder.spawn("drafty --node 1 --new-cluster");
-  const client = "drafty client --timeout 60s";
+  const client = "drafty client --timeout 60s --token-file token";
+  // Both would give a hint about databases, which this token may not see.
+  for (const command of ["list", "export -"]) {
+    assertEquals((await folder.run(`${client} ${command}`)).code, 0, command);
+  }
   assertEquals((await folder.run(`${client} put colour green`)).code, 0);
 
   const byAddress = `${client} get colour --server 127.0.0.1:${ports[1]}`;
