@@ -80,6 +80,7 @@ const STAGES: readonly Stage[] = [
     name: "real processes, and the types of all that there is",
     jobs: [
       { name: "types", args: ["task", "check"] },
+      ...(IS_ALL ? [withoutPermissions()] : []),
       ...largestFirst([
         ...WAITING_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
         ...(IS_ALL
@@ -133,6 +134,15 @@ function report(outcomes: readonly Outcome[]): void {
 function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
   const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv"];
   return { name, args: ["test", ...flags, ...args], ...(env && { env }) };
+}
+
+/** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */
+function withoutPermissions(): Job {
+  const long = [...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"].map((name) => `tests/sim/${name}`);
+  return {
+    name: "without permissions",
+    args: ["test", "--no-prompt", "--no-check", `--ignore=${long.join()}`],
+  };
 }
 
 function oneShot(path: string): Job {

@@ -3,18 +3,18 @@
  *
  * @module
  */
-import AXE from "axe-core";
 import { assertEquals } from "@std/assert";
-import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
+import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import { environmentVariable } from "../../src/cli/environment.ts";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome"];
 /** With this, each scene is kept there as a picture. */
-const PICTURES = Deno.env.get("DRAFTY_SCREENSHOTS");
+const PICTURES = environmentVariable("DRAFTY_SCREENSHOTS");
 
 function foundBrowser(): string | undefined {
-  const named = Deno.env.get("DRAFTY_CHROMIUM");
+  const named = environmentVariable("DRAFTY_CHROMIUM");
   if (named !== undefined) return named;
-  const folders = (Deno.env.get("PATH") ?? "").split(":");
+  const folders = (environmentVariable("PATH") ?? "").split(":");
   return folders.flatMap((folder) => NAMES.map((name) => `${folder}/${name}`)).find((path) => {
     try {
       return Deno.statSync(path).isFile;
@@ -30,12 +30,15 @@ const executablePath = foundBrowser();
 export function browserTest(name: string, run: (browser: Browser) => Promise<void>): void {
   const isThere = executablePath !== undefined;
   Deno.test({
-    name: isThere ? name : `${name} (skipped: needs chromium on the PATH, or DRAFTY_CHROMIUM)`,
+    name: isThere
+      ? name
+      : `${name} (skipped: needs --allow-all, and chromium on the PATH, or DRAFTY_CHROMIUM)`,
     ignore: !isThere,
     // The browser's process keeps pipes that end a moment after it.
     sanitizeResources: false,
     sanitizeOps: false,
     async fn() {
+      const { chromium } = await import("playwright-core"); // it needs permissions even to load
       const args = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
       const browser = await chromium.launch({ args, ...(executablePath && { executablePath }) });
       try {
@@ -59,6 +62,7 @@ export async function openPage(browser: Browser, options: BrowserContextOptions 
 
 /** What axe finds that keeps people out. */
 export async function requireOpenToAll(page: Page, where: string): Promise<void> {
+  const { default: AXE } = await import("axe-core"); // it reads the environment when it loads
   // It is evaluated from here, as the page itself takes no script from elsewhere.
   await page.evaluate(AXE.source);
   const found = await page.evaluate(

@@ -130,8 +130,11 @@ const MISTAKES: readonly (readonly [args: string, exitCode: number, line: string
   ],
 ];
 
+// The client looks for a configuration.
+const mayRead = await permitted("read");
 for (const [args, exitCode, line] of MISTAKES) {
-  Deno.test(`drafty ${args}: exit ${exitCode} and a line that says what is wrong`, async () => {
+  const name = mayRead.named(`drafty ${args}: exit ${exitCode} and a line that says what is wrong`);
+  Deno.test({ name, ignore: !mayRead.isAllowed }, async () => {
     assertEquals(await run(...args.split(" ")), { exitCode, out: "", err: `drafty: ${line}\n` });
   });
 }

@@ -1,8 +1,9 @@
 import { assertEquals } from "@std/assert";
 import { LIMIT_SETTINGS } from "../../src/config/limits.ts";
+import { tidyTest } from "../tidy/source_files.ts";
 
-Deno.test("docs/security.md has every limit, with its default", async () => {
-  const text = await Deno.readTextFile(new URL("../../docs/security.md", import.meta.url));
+tidyTest("docs/security.md has every limit, with its default", () => {
+  const text = Deno.readTextFileSync(new URL("../../docs/security.md", import.meta.url));
   const rows = text.matchAll(/^\| `([a-z_]+)` +\| (\d+) +\|/gm).map(([, key, usual]) => [key, Number(usual)]);
   assertEquals(
     Object.fromEntries(rows),

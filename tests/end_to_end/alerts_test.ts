@@ -5,6 +5,7 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
+import { environmentVariable } from "../../src/cli/environment.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
@@ -12,7 +13,7 @@ import { pause } from "../node/loopback.ts";
 import { END, INTERVAL, type Scrape, seriesOf } from "./scrapes.ts";
 
 const RULES = new URL("../../deploy/alerts.yml", import.meta.url).pathname;
-const PROMTOOL = Deno.env.get("PROMTOOL") ?? "promtool";
+const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
 /** What a write takes at a disk that is slow enough for every alert about that. */
 const SLOW_SYNC_MS = 700;
 const MAX_NOTE_BYTES = 64;

@@ -16,12 +16,14 @@ const IDS = [1, 2, 3];
 const decoder = new TextDecoder();
 
 /** The lines of a shell in the document, each with what it prints. */
-const SHELL_LINES = [
-  ...Deno.readTextFileSync(new URL("docs/machines.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
-]
-  .flatMap(([, block = ""]) => block.trim().split("\n"))
-  .map((line) => line.split("#").map((part) => part.trim()))
-  .map(([command = "", prints]) => ({ args: command.split(/\s+/).slice(1), prints }));
+function shellLines() {
+  return [
+    ...Deno.readTextFileSync(new URL("docs/machines.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
+  ]
+    .flatMap(([, block = ""]) => block.trim().split("\n"))
+    .map((line) => line.split("#").map((part) => part.trim()))
+    .map(([command = "", prints]) => ({ args: command.split(/\s+/).slice(1), prints }));
+}
 
 /** The example in a folder of its own, on free ports. */
 class Example {
@@ -50,7 +52,7 @@ class Example {
 
   start(id: number): void {
     const { args = [] } =
-      SHELL_LINES.find(({ args }) => args.at(-2) === "node.ts" && args.at(-1) === `${id}`) ?? {};
+      shellLines().find(({ args }) => args.at(-2) === "node.ts" && args.at(-1) === `${id}`) ?? {};
     this.#nodes.set(id, this.#command(args).spawn());
   }
 
@@ -128,7 +130,7 @@ testOnProcesses(
     const submit = async (step: string) => decoder.decode((await client.submit(step)).result);
     assertEquals(await submit("0"), "0"); // from here on there is a leader: the lines of the document need not wait
 
-    const counts = SHELL_LINES.filter(({ args }) => args.includes("count.ts"));
+    const counts = shellLines().filter(({ args }) => args.includes("count.ts"));
     assertEquals(counts.length, 3);
     for (const { args, prints } of counts) assertEquals(await example.run(args), prints, args.join(" "));
 

@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { openKv } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { withPlainVersions } from "../client/deno_kv/comparison.ts";
 import { MANUAL } from "../client/deno_kv/manual.ts";
 import { denoKvTest } from "../encodings/deno_kv.ts";
@@ -23,7 +23,7 @@ denoKvTest("what the manual of Deno KV shows is the same on three nodes", async 
       );
     }
   });
-});
+}, processProblem);
 
 testOnProcesses("sums are done once each while the leader dies", async () => {
   await withCluster({}, async (cluster) => {

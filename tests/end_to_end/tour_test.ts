@@ -4,6 +4,7 @@ import { STORE_COMMANDS } from "../../src/cli/store_commands.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { tidyTest } from "../tidy/source_files.ts";
 
 const TOUR = new URL("../../docs/tour.md", import.meta.url);
 
@@ -57,7 +58,7 @@ testOnProcesses("docs/tour.md prints what it says that it prints", async () => {
   }
 });
 
-Deno.test("the tour passes every command of the store", () => {
+tidyTest("the tour passes every command of the store", () => {
   const typed = tour().map(({ command }) => command).join("\n");
   const missing = STORE_COMMANDS.filter(({ name }) => !typed.includes(`drafty client ${name} `));
   assertEquals(missing.map(({ name }) => name), []);

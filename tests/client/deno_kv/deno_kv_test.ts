@@ -10,6 +10,7 @@ import { MANUAL } from "./manual.ts";
 import { MISTAKES, prepare } from "./mistakes.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
+const problem = isAllowed ? undefined : "needs --allow-net";
 
 /** What a call throws, or rejects with. */
 async function mistakeOf(kv: Deno.Kv, make: (kv: Deno.Kv) => unknown): Promise<string> {
@@ -26,7 +27,7 @@ for (const [sentence, program] of Object.entries(MANUAL)) {
     using ours = await openKv(cluster.addresses);
     using theirs = await openTheirs(":memory:");
     assertEquals(withPlainVersions(await program(ours)), withPlainVersions(await program(theirs)));
-  });
+  }, problem);
 }
 
 denoKvTest("what Deno KV refuses is refused in the same words", async (openTheirs) => {
@@ -37,7 +38,7 @@ denoKvTest("what Deno KV refuses is refused in the same words", async (openTheir
   for (const mistake of MISTAKES) {
     assertEquals(await mistakeOf(ours, mistake), await mistakeOf(theirs, mistake), mistake.toString());
   }
-});
+}, problem);
 
 Deno.test({
   name: "what there is no queue for is refused, and a closed database says so",
