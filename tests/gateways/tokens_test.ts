@@ -130,6 +130,7 @@ testOnProcesses(
         return response.status;
       };
       assertEquals([await status(WRITER), await status(READER), await status(PART)], [200, 403, 403]);
+      assertEquals(await status(PART, "watch", WATCH_A), 403);
       assertEquals(await status({ ...WRITER, token: "drafty_unknown" }), 401);
       assertEquals([await status(READER, "snapshot_read", new Uint8Array()), await status(ADMIN)], [
         200,

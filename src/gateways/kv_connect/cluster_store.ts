@@ -91,6 +91,8 @@ export class ClusterStore implements ConnectStore {
         isBegun = true;
         yield;
       }
+    } catch (error) {
+      throw accessRefusalOf(error) ?? error;
     } finally {
       connection.count--;
     }
@@ -120,9 +122,14 @@ async function told<Answer>(call: Promise<Answer>): Promise<Answer> {
     return await call;
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    if (error instanceof UnauthenticatedError) throw new Refusal(401, error.message);
-    if (error instanceof ForbiddenError) throw new Refusal(403, error.message);
+    const refusal = accessRefusalOf(error);
+    if (refusal !== undefined) throw refusal;
     if (error.mayHaveTakenEffect) throw new UnknownOutcomeError(error.message);
     throw error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
   }
+}
+
+function accessRefusalOf(error: unknown): Refusal | undefined {
+  if (error instanceof UnauthenticatedError) return new Refusal(401, error.message);
+  return error instanceof ForbiddenError ? new Refusal(403, error.message) : undefined;
 }
