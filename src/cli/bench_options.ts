@@ -14,7 +14,7 @@ import {
 } from "../bench/mod.ts";
 import type { ServerAddress } from "../client/mod.ts";
 import type { Arguments } from "./arguments.ts";
-import { clientPlatform } from "./client_tls.ts";
+import { addressPlatform } from "./client_tls.ts";
 import { type Credentials, credentialsOf } from "./credentials.ts";
 import { UsageError } from "./errors.ts";
 import { serverAddress, wholeNumber } from "./values.ts";
@@ -71,7 +71,7 @@ export function benchOptionsOf(given: Arguments): BenchOptions {
     seconds: secondsOf(given.values.get("seconds")),
     isOneShot: given.flags.has("one-shot"),
     servers: given.values.get("server")?.split(",").map((text) => serverAddress("server", text)),
-    credentials: { ...credentialsOf(given), platform: clientPlatform(undefined) },
+    credentials: { ...credentialsOf(given), platform: addressPlatform(given) },
     isJson: given.flags.has("json"),
   };
 }

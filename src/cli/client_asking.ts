@@ -13,7 +13,7 @@ import {
 import { type ClusterConfig, DEFAULT_CLUSTER_SOURCE, loadClusterConfig, nodeAddress } from "../config/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import type { ActionContext } from "./client_context.ts";
-import { clientPlatform } from "./client_tls.ts";
+import { addressPlatform, clientPlatform } from "./client_tls.ts";
 import type { Target } from "../explanation/cluster_reports.ts";
 import { credentialsOf } from "./credentials.ts";
 import { UsageError } from "./errors.ts";
@@ -84,7 +84,7 @@ interface Targets {
   readonly platform: ClientPlatform;
 }
 
-/** Reads no configuration if the options give an address. */
+/** Needs no configuration if the options give an address. */
 export function targetsOf(given: Arguments, node: number | undefined): Targets {
   const server = given.values.get("server");
   const configPath = given.values.get("config");
@@ -113,7 +113,7 @@ export function targetsOf(given: Arguments, node: number | undefined): Targets {
     readFrom: "leader",
     cluster: {},
     isPolite: false,
-    platform: clientPlatform(undefined),
+    platform: addressPlatform(given),
   };
 }
 

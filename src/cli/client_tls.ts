@@ -4,7 +4,9 @@
  * @module
  */
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
-import type { TlsConfig } from "../config/mod.ts";
+import { loadClusterConfig, type TlsConfig } from "../config/mod.ts";
+import type { Arguments } from "./arguments.ts";
+import { hasToken } from "./credentials.ts";
 import { environmentVariable } from "./environment.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 
@@ -33,6 +35,16 @@ export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): Client
     );
   }
   return platformFor(paths, cluster, tls?.isOptional);
+}
+
+/**
+ * The platform of a command that needs no configuration. A token leaves with the first message, before a node can ask
+ * for TLS. So with `--server` and a token, `[tls]` of `./cluster.toml` counts, unless the environment names files.
+ */
+export function addressPlatform(given: Pick<Arguments, "values">): ClientPlatform {
+  const isNamed = Object.values(VARIABLES).some((variable) => environmentVariable(variable) !== undefined);
+  const isExposed = given.values.has("server") && hasToken(given) && !isNamed;
+  return clientPlatform(isExposed ? loadClusterConfig().tls : undefined);
 }
 
 /** The environment in which another process of this program trusts the authority that this node trusts. */

@@ -29,6 +29,12 @@ export function credentialsOf({ values }: Pick<Arguments, "values">): Credential
   return path === undefined ? {} : { token: tokenIn(path) };
 }
 
+/** Whether a token is given. This reads no file: a pipe can be read only once. */
+export function hasToken({ values }: Pick<Arguments, "values">): boolean {
+  return values.has("token-file") ||
+    (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;
+}
+
 function tokenIn(path: string): string {
   let text: string;
   try {

@@ -27,8 +27,15 @@ testOnProcesses("commands use TLS however they have found their node", async () 
   assertEquals((await folder.run(`${client} put colour green`)).code, 0);
 
   const byAddress = `${client} get colour --server 127.0.0.1:${ports[1]}`;
-  assertStringIncludes((await folder.run(byAddress)).text, "does not use TLS");
-  for (const line of [`DRAFTY_TLS_CA=tls/ca.pem ${byAddress}`, `echo "get colour --node 1" | ${client}`]) {
+  const withoutToken = `drafty client --timeout 60s get colour --server 127.0.0.1:${ports[1]}`;
+  assertStringIncludes((await folder.run(withoutToken)).text, "does not use TLS");
+  for (
+    const line of [
+      byAddress,
+      `DRAFTY_TLS_CA=tls/ca.pem ${byAddress}`,
+      `echo "get colour --node 1" | ${client}`,
+    ]
+  ) {
     assertEquals(await folder.run(line), { code: 0, text: "green\n" }, line);
   }
   const half = await folder.run(`DRAFTY_TLS_CERT=tls/node-1.pem DRAFTY_TLS_KEY=tls/node-1.key ${byAddress}`);
