@@ -119,7 +119,7 @@ export const UNAUTHENTICATED: AccessRefusal = {
 export function forbidden({ name, role, places }: Identity, lack: Lack): AccessRefusal {
   const message = lack.lacks === "role"
     ? `${name} has the role ${role}, and this needs ${lack.needed}`
-    : `${name} may only use ${places === "everywhere" ? "everything" : places.map(textOf).join(", ")}`;
+    : `${name} may only use ${places === "everywhere" ? "everything" : textOfAll(places)}`;
   return { code: "forbidden", message };
 }
 
@@ -133,6 +133,14 @@ function isSameHash(known: Uint8Array, given: Uint8Array): boolean {
 }
 
 const decoder = new TextDecoder();
+
+/** The message of a response has at most 1,024 bytes, and a character takes up to three. */
+const MAX_PLACES_LENGTH = 300;
+
+function textOfAll(places: readonly Place[]): string {
+  const text = places.map(textOf).join(", ");
+  return text.length <= MAX_PLACES_LENGTH ? text : "the keys that the token file names for it";
+}
 
 function textOf({ space, prefix }: Place): string {
   const where = space === "" ? "plain keys" : `the database ${space}`;

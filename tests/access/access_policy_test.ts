@@ -268,3 +268,15 @@ Deno.test("the token of an HTTP request stands behind the word Bearer", () => {
     undefined,
   ]);
 });
+
+Deno.test("a refusal fits into a response, however many places a token has", () => {
+  const places = Array.from({ length: 100 }, () => ({ space: "€".repeat(21), prefix: new Uint8Array() }));
+  const refusal = new AccessPolicy().refusalOf({ name: "many", role: "write", places }, {
+    type: "SubmitRequest",
+    clientId: new Uint8Array(16),
+    sequence: 1,
+    answeredUpTo: 0,
+    command: new Uint8Array(),
+  });
+  assertEquals(refusal?.message, "many may only use the keys that the token file names for it");
+});
