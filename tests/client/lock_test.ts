@@ -184,3 +184,18 @@ lockTest("who leads does so again when it has lost that, until it returns by its
   assertEquals(await one.holder("leader"), undefined);
   one.close();
 });
+
+lockTest("a lock is not held on a lease whose end was already on its way", async (cluster, client) => {
+  const one = await client();
+  let hasRead = false;
+  // The end comes after the read of the queue, and before any later write.
+  cluster.intercept = ({ type }) => {
+    hasRead ||= type === "QueryRequest";
+    if (!hasRead || type !== "SubmitRequest") return undefined;
+    cluster.intercept = undefined;
+    cluster.pass(600_000);
+  };
+  await using lock = await one.lock("door", { ttlMs: 600_000 });
+  await one.atomic().set("a", "x").commit();
+  assertEquals((await one.holder("door"))?.token, lock.token);
+});

@@ -89,7 +89,9 @@ export class Lease implements AsyncDisposable {
 
   /** Says that somebody relies on the lease from now on. Rejects with a `RefusedError` if it has ended. */
   async relyOn(signal: AbortSignal): Promise<void> {
-    while (!this.isAlive) await this.#renewOnce({ signal });
+    // At least once: any writer may end a lease that has no keys yet, and such an end may still be on its way. A read
+    // can overtake it, a write cannot.
+    do await this.#renewOnce({ signal }); while (!this.isAlive);
     this.#isReliedOn = true;
     this.#setAlarm();
   }
