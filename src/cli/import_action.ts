@@ -1,11 +1,13 @@
 /**
- * `client import` sets the pairs in a file that `export` or another program has written. Other pairs in the store stay.
+ * `client import` sets the pairs in a file that `export` or another program has written, or in a file of Deno KV.
+ * Other pairs in the store stay.
  *
  * @module
  */
 import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
+import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { linesOf } from "./lines.ts";
@@ -21,13 +23,18 @@ const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
 const PAIR_OVERHEAD_BYTES = 64;
 
 export async function importPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
-  const { io, isJson, given } = context;
+  const { io, given } = context;
   const progress = new Progress("imported", (text) => io.err(text));
   const batch = new Batch(context, (count) => progress.did(count));
   const database = given.values.get("db");
   const source = path === "-" ? "the input" : path;
   let [line, expected, count, leased, spacesAfter] = [0, 0, 0, 0, 0];
   await requireCluster(context);
+  if (path !== "-" && await isSqliteFile(path)) {
+    for await (const pair of denoKvPairs(path)) await batch.add(database ?? DEFAULT_DATABASE, pair);
+    await batch.flush();
+    return tellImported(context, batch.count, 0);
+  }
   for await (const text of linesOf(chunksOf(path, io), MAX_LINE_LENGTH)) {
     line++;
     if (text.trim() === "") continue;
@@ -42,7 +49,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
         continue;
       }
       if (pair.leased === true) leased++;
-      else await batch.add(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
+      else await batch.addJson(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
       count++;
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
@@ -60,10 +67,14 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       `${source} ends after ${lack}: what it has is imported; look for the whole file`,
     );
   }
-  if (isJson) io.out(jsonLine({ ok: true, pairs: count - leased, left_out: leased }));
+  return tellImported(context, count - leased, leased);
+}
+
+function tellImported({ io, isJson }: ActionContext, pairs: number, leased: number): number {
+  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leased }));
   else {
     const rest = leased === 0 ? "" : `, and left out ${leased} that went with a lease`;
-    io.out(`imported ${counted(count - leased, "pair")}${rest}\n`);
+    io.out(`imported ${counted(pairs, "pair")}${rest}\n`);
   }
   return EXIT_CODES.done;
 }
@@ -85,10 +96,12 @@ class Batch {
     this.#operation = storeOf(context).atomic();
   }
 
-  async add(pair: JsonObject, database: string, where: string): Promise<void> {
+  addJson(pair: JsonObject, database: string, where: string): Promise<void> {
     const { space, bytes: key } = keyOfJson(pair.key, database, where);
-    const value = valueOfJson(pair, where);
-    const lifetime = lifetimeOfJson(pair, where);
+    return this.add(space, { key, value: valueOfJson(pair, where), lifetime: lifetimeOfJson(pair, where) });
+  }
+
+  async add(space: string, { key, value, lifetime }: ImportedPair): Promise<void> {
     const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
     const isFull = this.#pending === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
     if (space !== this.#space || isFull) {

@@ -316,8 +316,13 @@ moment, and so is each database. The file has its name only when it is whole.`,
       summary: "put tuples into this database, whatever the file says",
     }],
     timeoutMs: LONG_TIMEOUT_MS,
-    details: "What else is in the store stays as it is. Some hundred pairs are written at a time.",
-    examples: ["drafty client import backup.jsonl", "zcat all.gz | drafty client import -"],
+    details: "What else is in the store stays as it is. Some hundred pairs are written at a time. " +
+      "FILE may also be the SQLite file of a Deno.openKv or a denokv; stop the program that writes it first.",
+    examples: [
+      "drafty client import backup.jsonl",
+      "zcat all.gz | drafty client import -",
+      "drafty client import old.sqlite --db shop",
+    ],
     load: async () => (await import("./import_action.ts")).importPairs,
   },
 ];

@@ -1,9 +1,10 @@
 /** Watches, locks and elections as people run them: real nodes, real processes. */
+import { DatabaseSync } from "node:sqlite";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { linesOf } from "../../src/cli/lines.ts";
 import { commandOf } from "../../src/cli/self.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -95,6 +96,42 @@ processTest("an export says what it leaves out, and an import what a file lacks"
     assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
   }
   await fixture.run("delete", '["stock"]', "--db", "shop");
+});
+
+processTest("an import takes a file of Deno KV, with encodings and expiry", async (fixture) => {
+  const dayMs = 86_400_000;
+  const startMs = Date.now();
+  {
+    using kv = await Deno.openKv(`${fixture.folder}/old.sqlite`);
+    await kv.set(["a", 7n], new Date(0));
+    await kv.set(["b"], new Deno.KvU64(5n));
+    await kv.set(["c"], Uint8Array.of(255));
+    await kv.set(["d"], "for a day", { expireIn: dayMs });
+    await kv.set(["e"], "gone", { expireIn: 1 });
+  }
+  assertEquals((await fixture.run("import", "old.sqlite", "--db", "old")).out, "imported 4 pairs\n");
+  const { out } = await fixture.run("export", "-", "--db", "old");
+  const pairs = out.trimEnd().split("\n").slice(1).map((line) => JSON.parse(line));
+  const setMs = Date.parse(pairs.pop().expires_at) - dayMs;
+  assert(setMs >= startMs && setMs <= Date.now(), out);
+  assertEquals(pairs, [
+    { db: "old", key: ["a", { bigint: "7" }], v8: encodeV8(new Date(0)).toHex() },
+    { db: "old", key: ["b"], u64: "5" },
+    { db: "old", key: ["c"], value: { hex: "ff" } },
+  ]);
+});
+
+processTest("an import leaves the SQLite file of another program as it is", async (fixture) => {
+  const file = `${fixture.folder}/other.sqlite`;
+  {
+    using tables = new DatabaseSync(file);
+    tables.exec("create table people (name text)");
+  }
+  const before = Deno.readFileSync(file);
+  const { code, err } = await fixture.run("import", file);
+  assertEquals(code, 6);
+  assertMatch(err, /name a file of Deno KV/);
+  assertEquals(Deno.readFileSync(file), before);
 });
 
 processTest("a watch tells each change once and in order, while the leader dies", async (fixture) => {
