@@ -56,12 +56,20 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
   await output.finish();
   const total = headers.reduce((sum, { pairs }) => sum + pairs, 0);
   if (isJson) io.out(jsonLine({ ok: true, pairs: total, spaces: headers, databases_left_out: leftOut }));
-  else io.err(`exported ${counted(total, "pair")}, as of version ${headers.at(-1)?.version}\n`);
+  else io.err(`exported ${counted(total, "pair")}, ${momentOf(headers.map(({ version }) => version))}\n`);
   // Whoever keeps his data in Deno KV would believe that he has a backup.
   if (!isJson && leftOut.length > 0) {
     io.err(`these are the plain keys only; --everything also exports the databases: ${leftOut.join(", ")}\n`);
   }
   return EXIT_CODES.done;
+}
+
+/** Spaces are read one after the other, so under writes their versions differ. */
+export function momentOf(versions: readonly string[]): string {
+  const [first, last] = [versions[0], versions.at(-1)];
+  return first === last
+    ? `as of version ${last}`
+    : `each database as of a version of its own, from ${first} to ${last}`;
 }
 
 async function filledDatabases(context: ActionContext): Promise<string[]> {
