@@ -4,13 +4,7 @@
  *
  * @module
  */
-import type {
-  ClientRequest,
-  ClientResponse,
-  Configuration,
-  PeerEnvelope,
-  PeerMessage,
-} from "../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
 import { appendPacket, ByteWriter } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../access/mod.ts";
 import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
@@ -82,7 +76,7 @@ export class Node {
   readonly #strangers = new Strangers();
   #isPinChecked = false;
   #isStarted = false;
-  #cancelLeaving: (() => void) | undefined;
+  #leaving: { readonly index: number; readonly cancel: () => void } | undefined;
   #isStopping = false;
   #hasEnded = false;
 
@@ -218,19 +212,23 @@ export class Node {
     });
   }
 
-  /** Keeps the node running if it was registered again before it had gone. */
-  #maybeStay({ members }: Configuration): void {
-    if (!members.some(({ id }) => id === this.#options.node)) return;
-    this.#cancelLeaving?.();
-    this.#cancelLeaving = undefined;
+  /** Keeps the node running if it was registered again before it had gone. Its log shows that, or another node says so. */
+  #maybeStay(event: ReplicaEvent): void {
+    if (this.#leaving === undefined) return;
+    const isMember = event.kind === "configuration"
+      ? event.configuration.members.some(({ id }) => id === this.#options.node)
+      : event.kind === "superseded" && event.life > this.#leaving.index;
+    if (!isMember) return;
+    this.#leaving.cancel();
+    this.#leaving = undefined;
   }
 
   /** Stops a node that is no member any more. First it may still send the others the messages that tell them so. */
   #leave(index: number): void {
-    if (this.#cancelLeaving !== undefined) return;
+    if (this.#leaving !== undefined) return;
     const { node, dataDirectory } = this.#options;
     const end = endOf(new RemovedError(node, index, dataDirectory));
-    this.#cancelLeaving = this.#platform.after(LEAVE_AFTER_MS, () => this.#stopWith(end));
+    this.#leaving = { index, cancel: this.#platform.after(LEAVE_AFTER_MS, () => this.#stopWith(end)) };
   }
 
   /** Stops at once and makes no more promises, because the node no longer knows what its disk holds. */
@@ -249,7 +247,7 @@ export class Node {
   /** Stops receiving and sending. Answers that are on their way have `graceMs` to leave. */
   #disconnect(graceMs: number, disconnected: () => void): void {
     this.#loop.end();
-    this.#cancelLeaving?.();
+    this.#leaving?.cancel();
     this.#links.close();
     let left = 2;
     const closed = () => {
@@ -344,7 +342,7 @@ export class Node {
     const kind = repeatedKindOf(event);
     if (kind === undefined) this.#log(line, detailsOfEvent(event));
     else this.#trouble.say(kind, line, detailsOfEvent(event));
-    if (event.kind === "configuration") this.#maybeStay(event.configuration);
+    this.#maybeStay(event);
     if (event.kind === "runsElsewhere") this.#failSoon(runsElsewhere(this.#options));
     if (event.kind === "removed") this.#leave(event.index);
     if (event.kind === "rejoinImpossible") {

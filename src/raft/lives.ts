@@ -55,6 +55,7 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
   const { life, hasForgotten } = notice;
   const isNews = life > state.life || (life === state.life && hasForgotten);
   if (state.role.name === "rejoining" || !isNews) return;
+  if (life > (state.removal?.index ?? Infinity)) state.removal = undefined; // it was registered again
   state.outbox.tell({ kind: "superseded", saidBy: from, life });
   becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
 }

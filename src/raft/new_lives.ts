@@ -20,6 +20,9 @@ export function maybeBeginLife(state: ServerState, node: NodeId, round: number):
   if (member === undefined || member.admission === round || whyNotYet(state, state.role) !== undefined) {
     return;
   }
+  // Of two voters the other is no majority, so the entry could never be committed. If the question is an old one, the
+  // entry would shut out for ever a member that is whole.
+  if (state.voters.includes(node) && state.voters.length - 1 < state.quorum) return;
   const { members } = state.configuration;
   const life = state.log.lastIndex + 1;
   appendMembers(

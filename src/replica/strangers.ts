@@ -6,7 +6,8 @@
  * apart. A message of another cluster changes nothing here. Its sender is told so, because nobody else would tell it.
  *
  * Then both sides see a stranger. A node that has a majority of its own cluster goes on. A node is in the wrong place
- * if it finds so many strangers at the addresses of its own members that no majority can be left. Then it ends.
+ * if it finds strangers at the addresses of most of its own voters. Then it ends. Where it is half against half, nobody
+ * can tell who is wrong: both sides refuse each other, say so, and stay.
  *
  * @module
  */
@@ -55,7 +56,7 @@ export class Strangers {
     if (!voters.includes(node)) return undefined;
     this.#strangers.set(node, { clusterId: cluster.clusterId, clusterUid: cluster.clusterUid });
     const left = voters.filter((voter) => !this.#strangers.has(voter)).length;
-    return hasLeader || 2 * left > voters.length ? undefined : cluster;
+    return hasLeader || 2 * left >= voters.length ? undefined : cluster;
   }
   /**
    * Whether to tell the sender of this message now. Not too often; and never in answer to a notice, or two nodes would

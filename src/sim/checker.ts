@@ -44,7 +44,6 @@ interface NodeMemory extends DurableMemory {
   configuration: Configuration;
   commitIndex: number;
   lastApplied: number;
-  truncatedInTerm: number;
   /** Ever. */
   currentTerm: number;
 }
@@ -90,7 +89,6 @@ export class Checker {
         configuration: beginning,
         commitIndex: 0,
         lastApplied: 0,
-        truncatedInTerm: 0,
         currentTerm: 0,
       });
     }
@@ -147,7 +145,6 @@ export class Checker {
     memory.roleTerm = 0;
     memory.commitIndex = recovered.snapshot.index;
     memory.lastApplied = recovered.snapshot.index;
-    memory.truncatedInTerm = 0;
     // A term that was never durable may be gone, for nothing that depends on it has left the node.
     memory.currentTerm = recovered.hardState.currentTerm;
   }
@@ -332,7 +329,6 @@ export class Checker {
   /** A node's log had entries removed after `after`; `view` is that of the node since. */
   onTruncated(node: NodeId, after: number, view: RaftView): void {
     const memory = this.#memoryOf(node);
-    memory.truncatedInTerm = view.currentTerm;
     if (memory.role === "leader" && view.role === "leader" && memory.roleTerm === view.currentTerm) {
       throw new Violation(
         "leader-append-only",

@@ -16,8 +16,6 @@ export interface DurableMemory {
   readonly durable: readonly Entry[];
   /** The newest durable snapshot. */
   readonly snapshotIndex: number;
-  /** The newest term in which a leader's entries took the place of others. */
-  readonly truncatedInTerm: number;
 }
 
 /** Throws a {@linkcode Violation} if `message`, about to leave `node`, says more than its disk would bear out. */
@@ -31,7 +29,7 @@ function brokenPromise(
   node: NodeId,
   to: NodeId,
   message: PeerMessage,
-  { hardState: { currentTerm, votedFor }, durable, snapshotIndex, truncatedInTerm }: DurableMemory,
+  { hardState: { currentTerm, votedFor }, durable, snapshotIndex }: DurableMemory,
 ): string | undefined {
   const { term } = message;
   switch (message.type) {
@@ -51,7 +49,7 @@ function brokenPromise(
       if (currentTerm < term) return speaksOf(term);
       // Entries that came and were replaced by a newer leader's within one batch are never on the disk by
       // themselves. Their acknowledgement is one that was late: when it leaves, the newer term is durable.
-      return !message.success || message.matchIndex <= durable.length || message.requestTerm < truncatedInTerm
+      return !message.success || message.matchIndex <= durable.length || message.requestTerm < currentTerm
         ? undefined
         : `acknowledges entry ${message.matchIndex} when only entry ${durable.length} is`;
     case "InstallSnapshotResponse":

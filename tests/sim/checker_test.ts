@@ -541,7 +541,6 @@ allows("votes and acknowledgements leave late, when the node is in a newer term"
 allows(
   "entries that a newer leader replaced within one batch are acknowledged to the older one",
   (checker) => {
-    checker.onTruncated(2, 1, viewOf(2, "follower", 2, logOf(1, 2)));
     store(checker, [2], 2, logOf(1, 2));
     checker.onSend(2, 1, acknowledgement(1, 3));
   },
@@ -551,7 +550,6 @@ breaks(
   "sync-before-send",
   "entries are acknowledged to the leader whose own entries came last",
   (checker) => {
-    checker.onTruncated(2, 1, viewOf(2, "follower", 2, logOf(1, 2)));
     store(checker, [2], 2, logOf(1, 2));
     checker.onSend(2, 1, acknowledgement(2, 3));
   },

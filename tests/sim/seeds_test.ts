@@ -60,6 +60,10 @@ interface Report {
 const KEPT_SEEDS: Readonly<Record<number, string>> = {
   511996866: "a member registered again starts before that is committed, and ends as one that was removed",
   1362204517: "the same with five nodes",
+  1225001141: "entries come and are replaced within one turn, and the checker heard of that too late",
+  1225008634: "an old question of one of two voters began a life that nobody could commit",
+  1225009318: "a member that is about to leave is told of its next life, and left all the same",
+  1225012043: "one late message of a stranger ended one of two voters",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
