@@ -54,7 +54,7 @@ export function wordsOf(line: string): Word[] {
 
 /** Quotes a text, if necessary, so that it is one word. */
 export function quoted(text: string, quote = '"'): string {
-  if (text !== "" && !/[\s]/.test(text) && !/^["']/.test(text)) return text;
+  if (text !== "" && !/[\s]/.test(text) && !/^(--[\w-]+=)?["']/.test(text)) return text;
   if (quote === "'" && !text.includes("'")) return `'${text}'`;
   return `"${text.replaceAll(/["\\]/g, "\\$&")}"`;
 }

@@ -34,7 +34,10 @@ Deno.test("what is quoted is one word again, with either quote", () => {
     fc.string(),
     fc.string({ unit: fc.constantFrom("a", " ", '"', "'", "\\", "=", "-") }),
   );
-  fc.assert(fc.property(fc.array(texts), quotes, (words, quote) => {
-    assertEquals(splitWords(words.map((word) => quoted(word, quote)).join(" ")), words);
-  }));
+  fc.assert(
+    fc.property(fc.array(texts), quotes, (words, quote) => {
+      assertEquals(splitWords(words.map((word) => quoted(word, quote)).join(" ")), words);
+    }),
+    { examples: [[["--a='"], '"']] },
+  );
 });
