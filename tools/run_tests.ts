@@ -8,6 +8,7 @@ import { type Job, type Outcome, runJobs } from "./test_lanes.ts";
 
 const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
+const SEEDED = "--preload=./tools/property_seed.ts";
 
 /** Campaigns, every bug put back, and what is the same again when it is run twice. */
 const LONG_SIMULATIONS = [
@@ -119,7 +120,10 @@ Deno.exit(outcomes.every(({ isGood }) => isGood) ? 0 : 1);
 /** Failures are said again at the end, where whoever has only the last lines finds them. */
 function report(outcomes: readonly Outcome[]): void {
   const sum = (count: "passed" | "failed" | "ignored") =>
-    outcomes.reduce((sum, outcome) => sum + outcome[count], 0);
+    outcomes.filter(({ job }) => count === "failed" || job.isRepeat !== true).reduce(
+      (sum, outcome) => sum + outcome[count],
+      0,
+    );
   const slowest = outcomes.toSorted((one, other) => other.seconds - one.seconds).slice(0, 8);
   for (const { job, failures, isGood } of outcomes) if (!isGood) console.log(`\n${job.name}\n${failures}`);
   console.log(
@@ -132,7 +136,7 @@ function report(outcomes: readonly Outcome[]): void {
 
 /** Types are checked once for all, and not by each of these. Deno's own KV is there to compare with. */
 function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
-  const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv"];
+  const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv", SEEDED];
   return { name, args: ["test", ...flags, ...args], ...(env && { env }) };
 }
 
@@ -141,7 +145,8 @@ function withoutPermissions(): Job {
   const long = [...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"].map((name) => `tests/sim/${name}`);
   return {
     name: "without permissions",
-    args: ["test", "--no-prompt", "--no-check", `--ignore=${long.join()}`],
+    isRepeat: true,
+    args: ["test", "--no-prompt", "--no-check", SEEDED, `--ignore=${long.join()}`],
   };
 }
 

@@ -9,6 +9,8 @@ export interface Job {
   readonly name: string;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+  /** Whether other jobs run the same tests: then only its failures are counted. */
+  readonly isRepeat?: boolean;
 }
 
 /** What a job came to. */
