@@ -15,13 +15,13 @@ export async function measureFailover({ kills, say }: Context): Promise<Figure[]
       name: `leader killed (${kills} times) to the next write: median`,
       value: medianMs,
       unit: "ms",
-      goal: { atMost: 350 },
+      goal: { atMost: 250 },
     },
     {
       name: `leader killed (${kills} times) to the next write: p99`,
       value: p99Ms,
       unit: "ms",
-      goal: { atMost: 700 },
+      goal: { atMost: 500 },
     },
     { name: `leader killed (${kills} times) to the next write: max`, value: maxMs, unit: "ms" },
   ];
