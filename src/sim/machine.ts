@@ -54,6 +54,11 @@ export class Machine {
   #joined: Configuration | undefined;
   /** What its node has found out about itself: that it is no member any more, or that nobody can help it. */
   #fate: "removed" | "hopeless" | undefined;
+  /**
+   * Whether it was registered again while its old process still ran, and nobody has told that process. It ends as one
+   * that was removed, and only then can the operator start the new one.
+   */
+  #isJoinDue = false;
   /** Where it takes messages. */
   #port: number;
   /** Whether the world has decided when this machine starts again. */
@@ -161,6 +166,7 @@ export class Machine {
     const found = storage.takeRecovered();
     const recovered = this.#hooks.recover?.(found) ?? found;
     this.#fate = undefined;
+    this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
     const cutBytes = storage instanceof DataDirectory ? storage.report.cutBytes : 0;
     this.#world.tell(this.id, 1, () => sentenceOfStart(recovered, cutBytes));
@@ -189,6 +195,7 @@ export class Machine {
   join(configuration: Configuration | undefined): void {
     this.#joined = configuration ?? this.#joined ?? beginningOf(this.#world.settings.nodes);
     if (this.#state === "away") this.#state = "down";
+    this.#isJoinDue = this.isUp;
     this.start();
   }
 
@@ -276,6 +283,7 @@ export class Machine {
 
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === "removed") this.#fate = "removed";
+    if (event.kind === "superseded") this.#isJoinDue = false;
     if (event.kind === "rejoinImpossible") this.#fate = "hopeless";
     this.#world.onEvent(this.id, event);
   }
@@ -314,6 +322,7 @@ export class Machine {
     this.disk.killProcess();
     if (fate === "removed") {
       this.#state = "away";
+      if (this.#isJoinDue) this.#world.queue.after(0, () => this.join(undefined));
       this.#world.tell(this.id, 12, () => "ends: it was removed from the cluster");
     } else if (fate === "hopeless" || cause instanceof DivergedError) {
       this.#state = "refused";

@@ -64,6 +64,7 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1225008634: "an old question of one of two voters began a life that nobody could commit",
   1225009318: "a member that is about to leave is told of its next life, and left all the same",
   1225012043: "one late message of a stranger ended one of two voters",
+  1226007847: "a member is registered again while its old process runs, and nobody started the new one",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
