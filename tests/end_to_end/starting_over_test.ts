@@ -1,5 +1,5 @@
 /** Directories that were moved, and clusters of which too little is left: `drafty adopt` and `drafty recover`. */
-import { assert, assertEquals, assertGreaterOrEqual, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { runDrafty } from "../chaos/node_process.ts";
@@ -90,6 +90,9 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
   await withCluster({}, async (cluster) => {
     await fill(cluster, 20);
     await cluster.waitForEqualApplied();
+    // A disk learns what is committed only with the next write, and a slow follower takes several writes at once.
+    await fill(cluster, 1);
+    await cluster.waitForEqualApplied();
     const before = await cluster.status(1);
     await cluster.killAll();
     const [first, second] = [cluster.node(1), cluster.node(2)];
@@ -99,7 +102,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     await first.start();
     const { host, clientPort } = first.address;
     using survivor = new DraftyClient({ servers: [{ host, port: clientPort }] });
-    assertGreaterOrEqual((await survivor.dataStale()).pairs.length, 19, "all but what was written last");
+    await eventually("all pairs", LIMIT_MS, async () => (await survivor.dataStale()).pairs.length === 20);
     await first.kill();
 
     const { code, output } = await runDrafty(["recover", directory, "--yes"]);
