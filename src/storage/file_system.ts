@@ -95,7 +95,11 @@ export interface FileSystem {
   /** Opens a file for appending; `create` makes a new one (mode 0600) and fails with `exists` if it is there. */
   openAppend(path: string, options: { create: boolean }): AppendFile;
   rename(from: string, to: string): void;
-  remove(path: string): void;
+  /**
+   * With `isGarbage` nobody waits for it, and the name is never used again: the file may then go a little later, and
+   * stays if that fails.
+   */
+  remove(path: string, options?: { isGarbage: boolean }): void;
   /** Makes creations, renames and removals in a directory durable (`fsync` on the directory). */
   syncDirectory(path: string): void;
   /**

@@ -109,7 +109,9 @@ export class SnapshotFiles {
     const path = file.publish();
     this.#log.keep(path);
     this.#newest = info;
-    if (older !== undefined) guard.removeIfPossible(() => fileSystem.remove(this.#pathOf(older)));
+    if (older !== undefined) {
+      guard.removeIfPossible(() => fileSystem.remove(this.#pathOf(older), { isGarbage: true }));
+    }
     return path;
   }
 

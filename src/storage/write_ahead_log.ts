@@ -230,7 +230,7 @@ export class WriteAheadLog {
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
     for (const { path } of dropped) {
       this.#places.forget(path);
-      guard.removeIfPossible(() => fileSystem.remove(path));
+      guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage: true }));
     }
   }
 

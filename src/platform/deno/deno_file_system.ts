@@ -13,6 +13,7 @@ import {
 } from "../../storage/file_system.ts";
 import { crc32 } from "../../../packraft/crc32.ts";
 import { decodeLockText, encodeLockText, LOCK_FILE_NAME } from "../../storage/lock_file.ts";
+import { GarbageFiles } from "./garbage_files.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -39,6 +40,8 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
 const FILE_TOO_LARGE = / \(os error 27\)/;
 
 export class DenoFileSystem implements FileSystem {
+  readonly #garbage = new GarbageFiles();
+
   makeDirectory(path: string): void {
     attempt("makeDirectory", path, () => {
       const missing = missingFrom(path);
@@ -110,8 +113,8 @@ export class DenoFileSystem implements FileSystem {
     attempt("rename", from, () => Deno.renameSync(from, to));
   }
 
-  remove(path: string): void {
-    attempt("remove", path, () => Deno.removeSync(path));
+  remove(path: string, { isGarbage } = { isGarbage: false }): void {
+    attempt("remove", path, () => isGarbage ? this.#garbage.remove(path) : Deno.removeSync(path));
   }
 
   syncDirectory(path: string): void {
@@ -146,7 +149,8 @@ export class DenoFileSystem implements FileSystem {
               notedMs = Date.now();
               write(Deno.pid);
             }),
-          close() {
+          close: () => {
+            this.#garbage.finish(); // files must not vanish under whoever has the lock next
             try {
               write(0);
             } catch {

@@ -3,6 +3,7 @@ import { DenoFileSystem } from "../../../src/platform/deno/deno_file_system.ts";
 import { DataDirectoryError, StorageError, StorageFullError } from "../../../src/storage/errors.ts";
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { segmentName } from "../../../src/storage/segment_format.ts";
+import { eventually } from "../../chaos/waiting.ts";
 import {
   after,
   appendAndSync,
@@ -344,3 +345,22 @@ test(
   },
   lackingRun,
 );
+
+test("large garbage goes beside the event loop, at the latest with the lock", async (directory) => {
+  const lock = fileSystem.lock(directory);
+  const throwAway = (...names: string[]) => {
+    for (const name of names) {
+      Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(8 * 1024 * 1024));
+      fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
+    }
+  };
+  const before = fileSystem.list(directory);
+
+  throwAway("a", "b");
+  assertEquals(fileSystem.kindOf(`${directory}/b`), "file");
+  await eventually("both to go", 20_000, () => fileSystem.list(directory).length === before.length);
+
+  throwAway("c", "d");
+  lock.close();
+  assertEquals(fileSystem.list(directory), before);
+});
