@@ -36,6 +36,7 @@ export interface StrangersCost {
   readonly beforeMb: number;
   readonly highestMb: number;
   readonly afterwardsMb: number;
+  readonly longestAloneMs: number;
   readonly longestWriteMs: number;
   readonly terms: number;
 }
@@ -46,6 +47,8 @@ export async function measureStrangers(seconds: number): Promise<StrangersCost> 
   using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 60_000 });
   for (let at = 0; at < KEYS; at += 500) await putSome(client, at, 500);
   const term = await termOf(cluster, node);
+  // What the writer costs by itself is not the strangers' doing.
+  const longestAloneMs = await writeFor(seconds, client);
   const beforeMb = memoryMb(node, "VmRSS");
   const strangers: Deno.TcpConn[] = [];
   const kinds = [[SILENT_ASKERS, askAndBeSilent], [HALF_SENDERS, sendHalf], [
@@ -55,18 +58,31 @@ export async function measureStrangers(seconds: number): Promise<StrangersCost> 
   for (const [count, use] of kinds) {
     for (let i = 0; i < count; i++) void befriend(node, use, strangers);
   }
-  const endMs = performance.now() + seconds * 1_000;
-  let longestWriteMs = 0;
-  for (let at = 0; performance.now() < endMs; at = (at + 10) % KEYS) {
-    const startMs = performance.now();
-    await putSome(client, at, 10);
-    longestWriteMs = Math.max(longestWriteMs, performance.now() - startMs);
-  }
+  const longestWriteMs = await writeFor(seconds, client);
   const highestMb = memoryMb(node, "VmHWM");
   for (const stranger of strangers) close(stranger);
   await sleep(AFTERWARDS_MS);
   const terms = await termOf(cluster, node) - term;
-  return { beforeMb, highestMb, afterwardsMb: memoryMb(node, "VmRSS"), longestWriteMs, terms };
+  return {
+    beforeMb,
+    highestMb,
+    afterwardsMb: memoryMb(node, "VmRSS"),
+    longestAloneMs,
+    longestWriteMs,
+    terms,
+  };
+}
+
+/** Returns the longest time that ten writes took. */
+async function writeFor(seconds: number, client: DraftyClient): Promise<number> {
+  const endMs = performance.now() + seconds * 1_000;
+  let longestMs = 0;
+  for (let at = 0; performance.now() < endMs; at = (at + 10) % KEYS) {
+    const startMs = performance.now();
+    await putSome(client, at, 10);
+    longestMs = Math.max(longestMs, performance.now() - startMs);
+  }
+  return longestMs;
 }
 
 async function termOf(cluster: TestCluster, node: NodeProcess): Promise<number> {
@@ -245,6 +261,7 @@ async function main(): Promise<void> {
   console.log(`memory before ${beforeMb.toFixed(0)} MB, at its highest ${highestMb.toFixed(0)} MB`);
   console.log(`a minute after they have gone ${afterwardsMb.toFixed(0)} MB`);
   console.log(`ten writes took ${longestWriteMs.toFixed(0)} ms at most; ${terms} elections`);
+  console.log(`without strangers they took ${cost.longestAloneMs.toFixed(0)} ms at most`);
 }
 
 if (import.meta.main) {

@@ -78,6 +78,10 @@ export class KeyValueMachine implements StateMachine {
     return this.#state.spaces.contentBytes;
   }
 
+  get surplusBytes(): number {
+    return this.#state.spaces.surplusBytes;
+  }
+
   get itemCount(): number {
     return this.#state.spaces.size;
   }

@@ -13,19 +13,13 @@
  *
  * @module
  */
+import { type Capture, handOver, keep, surplusBytesOf, takeOver } from "./capture.ts";
 import { DELETED, EXPIRED, SET } from "./change_log.ts";
 import { KeyIndex } from "./key_index.ts";
-import { KeyOrder, type RecordRun, recordsIn, runsIn, type Span } from "./key_order.ts";
+import { KeyOrder, recordsIn, runsIn } from "./key_order.ts";
 import type { Moment } from "./leases.ts";
 import { type EndSpec, PairEnd, PairEnds } from "./pair_ends.ts";
-import {
-  type KeptPair,
-  keyLengthAt,
-  PairRecords,
-  type PairStamp,
-  stampedDigest,
-  startOfKey,
-} from "./pair_records.ts";
+import { keyLengthAt, PairRecords, type PairStamp, stampedDigest, startOfKey } from "./pair_records.ts";
 import type { SpaceChanges } from "./watches.ts";
 
 /** How many kept pairs each write frees after a capture has ended. */
@@ -45,18 +39,6 @@ export interface Part {
   readonly isReverse?: boolean;
 }
 
-interface Capture {
-  /** The capture sees what was written in earlier epochs. */
-  readonly epoch: number;
-  readonly runs: readonly RecordRun[];
-  readonly span: Span;
-  readonly isReverse: boolean;
-  /** The old bytes of records that were written to while this was the newest capture. */
-  kept: Map<number, KeptPair>;
-  /** The records of pairs that were removed while this was the newest capture. */
-  readonly removed: Set<number>;
-}
-
 const ABANDONED = new FinalizationRegistry<() => void>((end) => end());
 
 export class PairStore {
@@ -69,6 +51,8 @@ export class PairStore {
   readonly #captures: Capture[] = [];
   /** The captures that have ended and have not freed everything yet. */
   readonly #ended: Capture[] = [];
+  readonly #untidy: Set<PairStore>;
+  #orderChanges = 0;
   #epoch = 0;
   #size = 0;
   #digest = 0;
@@ -79,8 +63,10 @@ export class PairStore {
   /**
    * @param hashSeed a number that clients do not know
    * @param changes hears of all changes
+   * @param untidy the stores that have something left to free. They share it, for some may get no more writes
    */
-  constructor(hashSeed = 0, changes?: SpaceChanges) {
+  constructor(hashSeed = 0, changes?: SpaceChanges, untidy: Set<PairStore> = new Set()) {
+    this.#untidy = untidy;
     this.#index = new KeyIndex(this.#records, hashSeed);
     this.#changes = changes;
   }
@@ -102,6 +88,11 @@ export class PairStore {
   /** The memory that the store holds, without that of captures. */
   get heldBytes(): number {
     return this.#records.heldBytes + this.#index.heldBytes + this.#order.heldBytes;
+  }
+
+  /** About how much memory captures hold beyond one copy of the store. */
+  get surplusBytes(): number {
+    return surplusBytesOf(this.#captures, this.#orderChanges);
   }
 
   get captureCount(): number {
@@ -156,7 +147,7 @@ export class PairStore {
 
   /** Sets a pair, given as a PAIR of packraft. `bytesDigest` is the digest of its bytes. */
   put(pair: Uint8Array, bytesDigest: number, version: number, encoding = 0, end?: EndSpec): void {
-    if (this.#ended.length > 0) this.#releaseSome();
+    if (this.#untidy.size > 0) this.#tidy();
     const keyLength = keyLengthAt(pair, 0);
     const keyStart = startOfKey(keyLength);
     const hash = this.#index.hashOf(pair, keyStart, keyLength);
@@ -166,6 +157,7 @@ export class PairStore {
       record = this.#records.add(pair, digest, this.#epoch);
       this.#index.add(hash, record);
       this.#order.add(record, pair, keyStart, keyLength);
+      this.#orderChanges++;
       this.#size++;
     } else {
       this.#uncount(record, keyLength);
@@ -173,7 +165,7 @@ export class PairStore {
       if (newest === undefined || this.#records.epochOf(record) >= newest.epoch) {
         this.#records.overwrite(record, pair, digest, this.#epoch);
       } else {
-        newest.kept.set(record, this.#records.keepAndWrite(record, pair, digest, this.#epoch));
+        keep(newest, record, this.#records.keepAndWrite(record, pair, digest, this.#epoch));
       }
     }
     this.#stamp(record, version, encoding, end);
@@ -190,7 +182,7 @@ export class PairStore {
 
   /** Removes a key. Returns whether it existed; a pair that had ended did not. */
   delete(key: Uint8Array, now: Moment): boolean {
-    if (this.#ended.length > 0) this.#releaseSome();
+    if (this.#untidy.size > 0) this.#tidy();
     const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
     return record >= 0 && this.#remove(record, now);
   }
@@ -230,11 +222,18 @@ export class PairStore {
     this.#uncount(record, keyLength);
     this.#index.remove(hash, record);
     this.#order.remove(record, pair, keyStart, keyLength);
+    this.#orderChanges++;
     this.#size--;
     const newest = this.#captures.at(-1);
-    if (newest !== undefined && this.#records.epochOf(record) < newest.epoch) newest.removed.add(record);
-    else this.#records.remove(record);
+    if (newest !== undefined && this.#records.epochOf(record) < newest.epoch) {
+      this.#keepRemoved(newest, record);
+    } else this.#records.remove(record);
     return !isPast;
+  }
+
+  #keepRemoved(capture: Capture, record: number): void {
+    capture.removed.add(record);
+    capture.removedBytes += this.#records.sizeBytesOf(record);
   }
 
   /** Begins a page of pairs from a snapshot. The store may keep its memory. */
@@ -289,13 +288,18 @@ export class PairStore {
   /** The pairs of a range as they are now, whatever is written during the walk. By default all pairs. */
   capture({ from, before, isReverse = false }: Part = ALL): Generator<SeenPair> {
     const epoch = ++this.#epoch;
-    const capture = {
+    const capture: Capture = {
       epoch,
       span: this.#order.spanOf(from, before),
       isReverse,
       runs: this.#order.capture(),
-      kept: new Map<number, KeptPair>(),
-      removed: new Set<number>(),
+      kept: new Map(),
+      removed: new Set(),
+      keptBytes: 0,
+      removedBytes: 0,
+      pairCount: this.#size,
+      contentBytes: this.#contentBytes,
+      orderChanges: this.#orderChanges,
     };
     this.#captures.push(capture);
     const walk = this.#walk(capture);
@@ -337,8 +341,10 @@ export class PairStore {
     const kept = capture.kept.get(record);
     if (kept !== undefined) {
       capture.kept.delete(record);
+      capture.keptBytes -= kept.sizeBytes;
       this.#records.release(kept);
     } else if (capture.removed.delete(record)) {
+      capture.removedBytes -= this.#records.sizeBytesOf(record);
       this.#records.remove(record);
     } else if (this.#records.epochOf(record) < capture.epoch) {
       this.#records.setEpoch(record, capture.epoch);
@@ -357,11 +363,19 @@ export class PairStore {
       else handOver(capture, before);
       for (const record of capture.removed) {
         if (this.#records.epochOf(record) >= before.epoch) continue;
-        before.removed.add(record);
+        this.#keepRemoved(before, record);
         capture.removed.delete(record);
       }
     }
-    if (capture.kept.size + capture.removed.size > 0) this.#ended.push(capture);
+    if (capture.kept.size + capture.removed.size === 0) return;
+    this.#ended.push(capture);
+    this.#untidy.add(this);
+  }
+
+  #tidy(): void {
+    const [store = this] = this.#untidy;
+    store.#releaseSome();
+    if (store.#ended.length === 0) this.#untidy.delete(store);
   }
 
   #releaseSome(): void {
@@ -388,31 +402,6 @@ export class PairStore {
     this.#digest = (this.#digest - this.#records.digestOf(record)) | 0;
     this.#contentBytes -= contentBytesOf(this.#records.sizeBytesOf(record), keyLength);
   }
-}
-
-/** Gives what an ending capture has kept to the one before it, as far as that one needs it. */
-function handOver(capture: Capture, before: Capture): void {
-  for (const [record, kept] of capture.kept) {
-    if (kept.epoch >= before.epoch) continue;
-    before.kept.set(record, kept);
-    capture.kept.delete(record);
-  }
-}
-
-/**
- * The same if the capture before has kept less: it takes everything, and adds what it had itself, so the time depends
- * on the smaller part. What it does not need is never read, and is freed when it ends.
- */
-function takeOver(before: Capture, capture: Capture): void {
-  const all = capture.kept;
-  const displaced = new Map<number, KeptPair>();
-  for (const [record, kept] of before.kept) {
-    const newer = all.get(record);
-    if (newer !== undefined) displaced.set(record, newer);
-    all.set(record, kept);
-  }
-  before.kept = all;
-  capture.kept = displaced;
 }
 
 /** A separate function: a closure made in `capture()` might hold on to the walk, which would then never be collected. */

@@ -36,6 +36,7 @@ export class Spaces {
   readonly #hashSeed: number;
   readonly #watches: Watches;
   readonly #named = new Map<string, NamedSpace>();
+  readonly #untidy = new Set<PairStore>();
   #digest = 0;
   #contentBytes = 0;
   #size = 0;
@@ -49,7 +50,7 @@ export class Spaces {
   constructor(hashSeed: number, watches: Watches) {
     this.#hashSeed = hashSeed;
     this.#watches = watches;
-    this.native = { name: "", pairs: new PairStore(hashSeed, watches.changesOf("")) };
+    this.native = { name: "", pairs: new PairStore(hashSeed, watches.changesOf(""), this.#untidy) };
   }
 
   get digest(): number {
@@ -58,6 +59,13 @@ export class Spaces {
 
   get contentBytes(): number {
     return this.native.pairs.contentBytes + this.#contentBytes;
+  }
+
+  get surplusBytes(): number {
+    return this.#named.values().reduce(
+      (sum, { pairs }) => sum + pairs.surplusBytes,
+      this.native.pairs.surplusBytes,
+    );
   }
 
   get size(): number {
@@ -94,7 +102,7 @@ export class Spaces {
     }
     const space = {
       name,
-      pairs: new PairStore(this.#hashSeed, this.#watches.changesOf(name)),
+      pairs: new PairStore(this.#hashSeed, this.#watches.changesOf(name), this.#untidy),
       factor: digestOf(encoder.encode(name)) | 1,
       digest: 0,
       contentBytes: 0,

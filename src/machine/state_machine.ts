@@ -47,6 +47,12 @@ export interface StateMachine {
   /** About how many bytes `capture` gives. The log may grow by as much before there is a snapshot. */
   readonly sizeBytes: number;
 
+  /**
+   * About how much memory it keeps of earlier states for answers that are not finished, beyond one copy of the state.
+   * If that is too much, the node ends the oldest answers.
+   */
+  readonly surplusBytes?: number;
+
   /** How many things it holds, for those who ask how a node is. */
   readonly itemCount?: number;
 

@@ -12,6 +12,7 @@ import type { Identity } from "../access/mod.ts";
 import type { ByteRoom } from "./byte_room.ts";
 import type { Limits } from "../config/limits.ts";
 import type { NewsStream } from "../replica/mod.ts";
+import type { LongReaders } from "./long_readers.ts";
 import type { ByteStream, Timers } from "./platform.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import { TrackedConnection } from "./tracked_connection.ts";
@@ -36,6 +37,8 @@ export interface SharedWriting {
   readonly unread: ByteRoom;
   /** Long answers take about a kibibyte each before any of them is made. */
   readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
+  /** Is told who is in the middle of a long answer. */
+  readonly readers?: Pick<LongReaders<ClientConnection>, "add" | "delete">;
   /** Measures how long it takes to make a piece. */
   readonly watch: Pick<TurnWatch, "during">;
 }
@@ -196,6 +199,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     this.#isGone = true;
     this.#countUnread();
     for (const { responses } of this.#longAnswers.splice(0)) responses.return?.();
+    this.#shared.readers?.delete(this);
     this.#subscriptions.close();
     for (const writer of [this.#filling, this.#leaving]) empty(writer);
     for (const waiting of [this.#onRoom, this.#onAnswered, this.#onDrained]) wake(waiting);
@@ -272,10 +276,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
         const { done, value } = responses.next();
         if (done === true) {
           this.#longAnswers.shift();
+          this.#shared.readers?.delete(this);
           this.#filled++;
           break;
         }
         appendPacket(this.#filling, { family: "response", envelope: { transactionId }, message: value });
+        if ("more" in value && value.more) this.#shared.readers?.add(this);
         if (isPause(value)) return this.#shared.budget.spend(PAUSE_BYTES);
       }
     }

@@ -22,6 +22,7 @@ import { ClientConnection, type SharedWriting } from "./client_connection.ts";
 import { badRequest, clusterRefusalOf, encryptionRefusalOf, notAllowed, notNow } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
 import type { TroubleLog } from "./trouble_log.ts";
+import { LongReaders, type LongReadersOptions } from "./long_readers.ts";
 import { luidOf, type LuidSource } from "./luids.ts";
 import type { MemoryShares } from "./memory_shares.ts";
 import { PacketIntake, type PacketUser, READ_BYTES_PER_TURN, SharedReading } from "./packet_intake.ts";
@@ -59,6 +60,7 @@ export interface ClientListenerOptions {
   readonly timers: Timers;
   readonly shares: MemoryShares;
   readonly limits: Limits;
+  readonly machine: LongReadersOptions<unknown>["machine"];
   /** The cluster of this node, as far as it is known. */
   readonly cluster: () => Cluster;
   /** Says who may do what. */
@@ -116,7 +118,16 @@ export class ClientListener {
     this.#pending = new ByteRoom(memory.requestBytes, timers);
     const unread = new ByteRoom(memory.answerBytes, timers);
     const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, timers, LONG_ANSWER_PAUSE_MS);
-    this.#writing = { budget, unread, limits, watch };
+    const readers = new LongReaders<ClientConnection>({
+      machine: options.machine,
+      shareBytes: memory.answerBytes,
+      timers,
+      close(client, why) {
+        options.trouble.say("client slow", `${client.luid}: closed, ${why}`);
+        client.close();
+      },
+    });
+    this.#writing = { budget, unread, limits, watch, readers };
     this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, timers));
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "client_connections"),

@@ -139,10 +139,11 @@ export class Node {
       receive: (envelope, message) => this.#receive(envelope, message),
       receiveStranger: (envelope, message) => this.#receiveStranger(envelope, message),
     });
-    const { ownRequests } = store;
+    const { ownRequests, machine } = store;
     this.#clientListener = new ClientListener({
       ...shared,
       watch,
+      machine,
       access: options.access ?? new AccessPolicy(),
       pairsOfLease: ownRequests && ((lease) => ownRequests.pairsOfLease(lease)),
       request: (asker, request) => this.#loop.takeIn(request.type, this.#request, asker, request),

@@ -89,6 +89,31 @@ testOnProcesses(
   },
 );
 
+testOnProcesses("readers that stop at twenty moments do not keep twenty copies of the data", async () => {
+  await withCluster({ nodeCount: 1 }, async (cluster) => {
+    const node = cluster.node(await cluster.waitForLeader());
+    using writer = cluster.client({ timeoutMs: LIMIT_MS });
+    const overwriteAll = async () => {
+      for (let key = 0; key < 24; key++) await writer.put(`k${key}`, PUT.value);
+    };
+    await overwriteAll();
+    const beforeMb = memoryMb(node, "VmRSS");
+    using readers = new DisposableStack();
+    for (let moment = 0; moment < 20; moment++) {
+      const reader = readers.use(await RawConnection.open(node.address.clientPort));
+      await reader.request({ type: "DataRequest", mode: "leader" });
+      await reader.response();
+      await overwriteAll();
+    }
+    assertLess(memoryMb(node, "VmHWM") - beforeMb, 330, "MB more at the peak");
+    await eventually(
+      "the reason",
+      LIMIT_MS,
+      () => node.countLogged(/slow readers kept \d+ B of old data/) > 0,
+    );
+  });
+});
+
 async function withClients(
   { address }: NodeProcess,
   use: (client: Deno.TcpConn, at: number) => Promise<void>,

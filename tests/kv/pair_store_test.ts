@@ -286,3 +286,55 @@ Deno.test("a capture that is dropped, halfway or before its beginning, ends with
   }
   assertEquals(store.captureCount, 0);
 });
+
+function putAll(store: PairStore, count: number, valueBytes: number): void {
+  for (let key = 0; key < count; key++) put(store, `${key}`, new Uint8Array(valueBytes));
+}
+
+Deno.test("what captures keep beyond one copy is counted while they need it, also if the pairs are deleted", () => {
+  const store = new PairStore();
+  const surplusPairs = () => Math.round(store.surplusBytes / 100_000);
+  putAll(store, 4, 100_000);
+  const oldest = store.capture();
+  putAll(store, 4, 100_000);
+  assertEquals(surplusPairs(), 0);
+  const middle = store.capture();
+  putAll(store, 2, 100_000);
+  const newest = store.capture();
+  for (const key of "0123") remove(store, key);
+  assertEquals(surplusPairs(), 6);
+  for (const [capture, left] of [[newest, 4], [middle, 0], [oldest, 0]] as const) {
+    capture.return(undefined);
+    assertEquals(surplusPairs(), left);
+  }
+});
+
+Deno.test("captures count for the objects of tiny pairs, and for their copies of the order", () => {
+  const comeAndGo = (store: PairStore) => {
+    for (const key of ["2x", "5x", "8x"]) {
+      put(store, key, "");
+      remove(store, key);
+    }
+  };
+  for (
+    const [count, change] of [[3, (store: PairStore) => putAll(store, 1_000, 0)], [50, comeAndGo]] as const
+  ) {
+    const store = new PairStore();
+    putAll(store, 1_000, 0);
+    const captures = [];
+    while (captures.push(store.capture()) <= count) change(store);
+    assert(store.surplusBytes > 200_000, `${store.surplusBytes} B for ${count} captures`);
+  }
+});
+
+Deno.test("what a capture has left in one store is freed by writes to another", () => {
+  const untidy = new Set<PairStore>();
+  const [left, busy] = [new PairStore(0, undefined, untidy), new PairStore(0, undefined, untidy)];
+  putAll(left, 40, 100_000);
+  const { heldBytes } = left;
+  const capture = left.capture();
+  putAll(left, 40, 100_000);
+  capture.return(undefined);
+  putAll(busy, 3, 1);
+  assertEquals([left.heldBytes, untidy.size], [heldBytes, 0]);
+});

@@ -49,6 +49,7 @@ class Fixture implements AsyncDisposable {
       timers: { now, after: PLATFORM.after, soon: PLATFORM.soon },
       shares: memorySharesOf(undefined, 0),
       limits: DEFAULT_LIMITS,
+      machine: {},
       cluster: () => HOME,
       access,
       trust: { clusterId: HOME.clusterId, tls: undefined },
