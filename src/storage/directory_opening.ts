@@ -22,7 +22,7 @@ import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { LOCK_FILE_NAME } from "./lock_file.ts";
+import { CHANGED_AFTER_MS, LOCK_FILE_NAME } from "./lock_file.ts";
 import { encodeSegmentHeader } from "./segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot_reader.ts";
@@ -217,9 +217,6 @@ export function whyCopied(
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;
 }
-
-/** Between reading the clock and writing there is hardly any time; the time of a file is rounded down to a second. */
-const CHANGED_AFTER_MS = 500;
 
 function shownSeconds(ms: number): string {
   return `${(ms / 1_000).toFixed(1)} s`;

@@ -17,6 +17,12 @@ import { crc32 } from "../../packraft/crc32.ts";
 /** The file that `FileSystem.lock` keeps in a directory. */
 export const LOCK_FILE_NAME = "lock";
 
+/**
+ * How long after the time in its last batch, or after `notedMs`, a file may have changed. Between reading the clock and
+ * writing there is hardly any time; the time of a file is rounded down to a second.
+ */
+export const CHANGED_AFTER_MS = 500;
+
 /** What the lock file tells. */
 export interface LockNote {
   readonly pid: number;

@@ -18,6 +18,7 @@ import { EntryPlaces } from "./entry_places.ts";
 import { StorageFullError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
+import { CHANGED_AFTER_MS } from "./lock_file.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName } from "./segment_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
@@ -352,7 +353,8 @@ export class WriteAheadLog {
     const place = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
     const hardStateCrc = format.writeHardState(writer, place, hardState);
     const markPlace = { ...place, fileOffset: writer.length, previousCrc: hardStateCrc };
-    const crc = format.writeMark(writer, markPlace, this.#mark());
+    const mark = this.#mark();
+    const crc = format.writeMark(writer, markPlace, mark);
     const path = publishSegment(this.#settings, sequence, writer.view());
     const file = guard.attempt(() => fileSystem.openAppend(path, { create: false }));
     if (previous !== undefined) {
@@ -370,6 +372,8 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
+    // To get its name changes a file. After a slow sync it would look like one that was put back.
+    if (fileSystem.nowMs() - mark.writtenMs > CHANGED_AFTER_MS) this.markIfThereIsRoom();
     for (const path of this.#voided.splice(0)) guard.removeIfPossible(() => fileSystem.remove(path));
   }
 

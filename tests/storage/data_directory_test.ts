@@ -234,6 +234,22 @@ Deno.test("files that were changed after the node wrote to them last were copied
   assertMatch(report.copied ?? "", /d\/log-\d+\.pack was changed 86410\.0 s after the node wrote to it last/);
 });
 
+Deno.test("a segment that gets its name late, on a slow disk, does not look as if it was put back", () => {
+  let nowMs = 1_000;
+  const disk = makeDisk(0, {}, () => nowMs);
+  const { storage } = open(disk);
+  const batch = persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10));
+  appendAndSync(storage, batch);
+  const rename = disk.rename.bind(disk);
+  disk.rename = (from, to) => {
+    nowMs += 2_000;
+    rename(from, to);
+  };
+  takeSnapshot(storage, after(NOTHING, batch), 1);
+  disk.killProcess();
+  assertEquals(open(disk).storage.report.copied, undefined);
+});
+
 Deno.test("a stop just after a torn tail was cut leaves no files that look as if they were put back", () => {
   let nowMs = 1_000;
   const disk = makeDisk(0, {}, () => nowMs);
