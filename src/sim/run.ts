@@ -150,9 +150,14 @@ function coreOf(world: World, random: Random): NodeId[] {
     inPlay.some((one) => one.members.some(({ id }) => id === node))
   );
   // What is under way may need any of them.
-  if (random.chance(0.3) || world.membership.isChanging) return members;
+  const isForAll = random.chance(0.3) || world.membership.isChanging;
   const isEnough = (nodes: readonly NodeId[]) => isMajority(nodes, inPlay);
   const { sound } = world.soundness;
+  // Files that were copied may not say that a removal is committed. Then the removed node has to answer too.
+  if (!isEnough(sound)) {
+    return world.nodes.filter((node) => members.includes(node) || world.machine(node).isUp);
+  }
+  if (isForAll) return members;
   let core = sound.filter((node) => members.includes(node) && node !== world.membership.moving);
   for (const node of random.shuffled(core)) {
     const without = core.filter((other) => other !== node);

@@ -65,6 +65,8 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1225009318: "a member that is about to leave is told of its next life, and left all the same",
   1225012043: "one late message of a stranger ended one of two voters",
   1226007847: "a member is registered again while its old process runs, and nobody started the new one",
+  1227001523: "a segment got its name after a slow sync, and looked as if it had been put back",
+  1227003365: "a cluster is moved right after a removal, and the removed node was kept from answering",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
