@@ -179,7 +179,7 @@ export function handleRejoinResponse(
   if (isOutdated(state, response.configurations)) return;
   learnConfigurations(role, response.configurations);
   if (response.isAdmitted) return beginLife(state, from, response);
-  noteElsewhere(state, role, from, response.isElsewhere);
+  noteElsewhere(state, role, from, response);
   role.answers.set(from, { ...response, ownLife: ownLife ?? Infinity });
   maybeRejoin(state, role);
 }
@@ -194,12 +194,18 @@ function learnConfigurations(role: Rejoining, [committed, newest]: readonly Conf
 }
 
 /** A node that was killed a moment ago still seems alive to its leader. If it stays alive, it runs elsewhere. */
-function noteElsewhere(state: ServerState, role: Rejoining, from: NodeId, isElsewhere: boolean): void {
+function noteElsewhere(
+  state: ServerState,
+  role: Rejoining,
+  from: NodeId,
+  { isElsewhere, term }: RejoinResponse,
+): void {
   if (!isElsewhere) {
     if (from === role.elsewhere?.saidBy) role.elsewhere = undefined;
     return;
   }
-  role.elsewhere = { saidBy: from, sinceMs: role.elsewhere?.sinceMs ?? state.nowMs };
+  // A new leader takes every node for alive at first. So what an earlier leader said does not add to its word.
+  if (term !== role.elsewhere?.term) role.elsewhere = { saidBy: from, term, sinceMs: state.nowMs };
   const limitMs = ELSEWHERE_TIMEOUTS * state.options.electionTimeoutMs.max;
   if (state.nowMs - role.elsewhere.sinceMs < limitMs) return;
   tellOnce(state, role, { kind: "runsElsewhere", saidBy: from });

@@ -122,8 +122,8 @@ export interface Rejoining {
   readonly heard: Set<NodeId>;
   readonly beganMs: number;
   askDueMs: number;
-  /** Who says that another life of this node is alive, and since when that is said. */
-  elsewhere: { readonly saidBy: NodeId; readonly sinceMs: number } | undefined;
+  /** The leader that says that another life of this node is alive, and since when it does. */
+  elsewhere: { readonly saidBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
   /** Since when too few of the others remember anything. */
   hopelessSinceMs: number | undefined;
   /** What people were last told of its progress, for each kind of event. */

@@ -185,6 +185,8 @@ function within(nodes: number): (action: Action) => boolean {
       case "cut":
       case "clog":
         return fault.from <= nodes && fault.to <= nodes;
+      case "wrongDirectory":
+        return fault.node <= nodes && fault.of <= nodes;
       default:
         return fault.node <= nodes;
     }

@@ -39,14 +39,17 @@ export class UnfinishedFile {
     this.#attempt(() => this.#file.sync());
   }
 
-  /** Syncs it, gives it its name, and makes that durable. Returns the path. */
-  publish(): string {
+  /** Syncs it, gives it its name, calls `onNamed`, and makes the name durable. Returns the path. */
+  publish(onNamed?: () => void): string {
     this.sync();
     this.#attempt(() => {
       this.#close();
       this.#fileSystem.rename(this.path, this.#finalPath);
     });
-    this.#guard.attempt(() => this.#fileSystem.syncDirectory(this.#directory));
+    this.#guard.attempt(() => {
+      onNamed?.();
+      this.#fileSystem.syncDirectory(this.#directory);
+    });
     return this.#finalPath;
   }
 

@@ -318,10 +318,11 @@ export class WriteAheadLog {
 
   #takeBack(file: AppendFile): void {
     file.truncate(this.#endBytes);
+    // Before the sync: if the process ends there, the file must not look as if it had been put back.
+    this.#settings.lock.note();
     // Durable before anything else is written in that place, or a crash could bring back a mixture.
     file.sync();
     this.#syncedBytes = this.#endBytes;
-    this.#settings.lock.note();
   }
 
   #beginIfThereIsRoom(): void {
@@ -353,8 +354,7 @@ export class WriteAheadLog {
     const place = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
     const hardStateCrc = format.writeHardState(writer, place, hardState);
     const markPlace = { ...place, fileOffset: writer.length, previousCrc: hardStateCrc };
-    const mark = this.#mark();
-    const crc = format.writeMark(writer, markPlace, mark);
+    const crc = format.writeMark(writer, markPlace, this.#mark());
     const path = publishSegment(this.#settings, sequence, writer.view());
     const file = guard.attempt(() => fileSystem.openAppend(path, { create: false }));
     if (previous !== undefined) {
@@ -372,8 +372,6 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
-    // To get its name changes a file. After a slow sync it would look like one that was put back.
-    if (fileSystem.nowMs() - mark.writtenMs > CHANGED_AFTER_MS) this.markIfThereIsRoom();
     for (const path of this.#voided.splice(0)) guard.removeIfPossible(() => fileSystem.remove(path));
   }
 
@@ -400,11 +398,15 @@ export class WriteAheadLog {
 
 /** Writes a segment's file and gives it its name. Returns its path. */
 export function publishSegment(settings: LogSettings, sequence: number, bytes: Uint8Array): string {
-  const { fileSystem, guard, directory } = settings;
+  const { fileSystem, guard, directory, lock } = settings;
+  const writtenMs = fileSystem.nowMs();
   const unfinished = new UnfinishedFile(fileSystem, guard, directory, segmentName(sequence));
   try {
     unfinished.append(bytes);
-    return unfinished.publish();
+    return unfinished.publish(() => {
+      // To get its name changes a file. After a slow sync it would look like one that was put back.
+      if (fileSystem.nowMs() - writtenMs > CHANGED_AFTER_MS / 2) lock.note();
+    });
   } catch (error) {
     if (error instanceof StorageFullError) unfinished.discard();
     throw error;

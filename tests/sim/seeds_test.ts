@@ -67,6 +67,8 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1226007847: "a member is registered again while its old process runs, and nobody started the new one",
   1227001523: "a segment got its name after a slow sync, and looked as if it had been put back",
   1227003365: "a cluster is moved right after a removal, and the removed node was kept from answering",
+  1228014229: "two leaders each took a node for alive for a moment, and it ended as one that runs elsewhere",
+  1228016451: "a sync failed while a write was taken back, and the log looked as if it had been put back",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {

@@ -244,8 +244,13 @@ Deno.test("a segment that gets its name late, on a slow disk, does not look as i
   disk.rename = (from, to) => {
     nowMs += 2_000;
     rename(from, to);
+    if (!to.includes("log-")) return;
+    disk.beforeOperation = (operation, path) => {
+      throw new FileSystemError("io", operation, path, "the process ends here");
+    };
   };
-  takeSnapshot(storage, after(NOTHING, batch), 1);
+  assertThrows(() => takeSnapshot(storage, after(NOTHING, batch), 1), Error, "the process ends here");
+  disk.beforeOperation = undefined;
   disk.killProcess();
   assertEquals(open(disk).storage.report.copied, undefined);
 });
