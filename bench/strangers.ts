@@ -2,7 +2,7 @@
  * What strangers can make a leader hold, all at once: 200 who ask for much and read nothing, 600 who send half a frame,
  * and 50 who read all data slowly, while somebody else goes on writing.
  *
- *     deno run -A bench/strangers.ts [--seconds 20] [--json]
+ *     deno run -A bench/strangers.ts [--only silent|half|slow] [--seconds 20] [--json]
  *     deno run -A bench/strangers.ts --crowd 10000 [--port client|peer|http] [--seconds 20] [--json]
  *
  * Shown is the memory of the leader before, at its highest, and a minute after they have gone; and how long the writer had
@@ -38,28 +38,37 @@ export interface StrangersCost {
   readonly afterwardsMb: number;
   readonly longestAloneMs: number;
   readonly longestWriteMs: number;
+  /** How many turns took more than 10 ms: with the writer alone, and beside the strangers. */
+  readonly longTurnsAlone: number;
+  readonly longTurnsBeside: number;
   readonly terms: number;
 }
 
-export async function measureStrangers(seconds: number): Promise<StrangersCost> {
-  await using cluster = await TestCluster.start();
+export async function measureStrangers(seconds: number, only?: string): Promise<StrangersCost> {
+  await using cluster = await TestCluster.start({ hasHttp: true });
   const node = cluster.node(await cluster.waitForLeader());
   using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 60_000 });
   for (let at = 0; at < KEYS; at += 500) await putSome(client, at, 500);
   const term = await termOf(cluster, node);
   // What the writer costs by itself is not the strangers' doing.
+  const longTurns = () => longTurnsOf(`http://${node.address.host}:${node.address.httpPort}/metrics`);
+  const longAtFirst = await longTurns();
   const longestAloneMs = await writeFor(seconds, client);
+  const longTurnsAlone = await longTurns() - longAtFirst;
   const beforeMb = memoryMb(node, "VmRSS");
   const strangers: Deno.TcpConn[] = [];
-  const kinds = [[SILENT_ASKERS, askAndBeSilent], [HALF_SENDERS, sendHalf], [
-    SLOW_READERS,
-    readSlowly,
-  ]] as const;
-  for (const [count, use] of kinds) {
+  const kinds = [
+    ["silent", SILENT_ASKERS, askAndBeSilent],
+    ["half", HALF_SENDERS, sendHalf],
+    ["slow", SLOW_READERS, readSlowly],
+  ] as const;
+  for (const [name, count, use] of kinds) {
+    if (only !== undefined && only !== name) continue;
     for (let i = 0; i < count; i++) void befriend(node, use, strangers);
   }
   const longestWriteMs = await writeFor(seconds, client);
   const highestMb = memoryMb(node, "VmHWM");
+  const longTurnsBeside = await longTurns() - longAtFirst - longTurnsAlone;
   for (const stranger of strangers) close(stranger);
   await sleep(AFTERWARDS_MS);
   const terms = await termOf(cluster, node) - term;
@@ -69,6 +78,8 @@ export async function measureStrangers(seconds: number): Promise<StrangersCost> 
     afterwardsMb: memoryMb(node, "VmRSS"),
     longestAloneMs,
     longestWriteMs,
+    longTurnsAlone,
+    longTurnsBeside,
     terms,
   };
 }
@@ -107,24 +118,24 @@ async function befriend(
   }
 }
 
-async function askAndBeSilent(connection: Deno.TcpConn): Promise<void> {
-  const key = new TextEncoder().encode("key-1");
-  const frame = frameOf({ type: "GetRequest", key, mode: "leader" });
-  const burst = new Uint8Array(frame.length * GETS_EACH);
-  for (let i = 0; i < GETS_EACH; i++) burst.set(frame, i * frame.length);
-  await writeAll(connection, burst);
+// Made once: to make them for each stranger would hold up the writer, which is in the same process.
+const GET = frameOf({ type: "GetRequest", key: new TextEncoder().encode("key-1"), mode: "leader" });
+const GETS = new Uint8Array(GET.length * GETS_EACH).map((_, at) => GET[at % GET.length] ?? 0);
+const LONG_PUT = frameOf({
+  type: "PutRequest",
+  clientId: new Uint8Array(16),
+  sequence: 1,
+  answeredUpTo: 0,
+  key: Uint8Array.of(1),
+  value: new Uint8Array(1024 * 1024),
+});
+
+function askAndBeSilent(connection: Deno.TcpConn): Promise<void> {
+  return writeAll(connection, GETS);
 }
 
-async function sendHalf(connection: Deno.TcpConn): Promise<void> {
-  const frame = frameOf({
-    type: "PutRequest",
-    clientId: new Uint8Array(16),
-    sequence: 1,
-    answeredUpTo: 0,
-    key: Uint8Array.of(1),
-    value: new Uint8Array(1024 * 1024),
-  });
-  await writeAll(connection, frame.subarray(0, frame.length - 1_000));
+function sendHalf(connection: Deno.TcpConn): Promise<void> {
+  return writeAll(connection, LONG_PUT.subarray(0, -1_000));
 }
 
 async function readSlowly(connection: Deno.TcpConn): Promise<void> {
@@ -249,19 +260,20 @@ function showCrowd({ strangers, stretches }: Awaited<ReturnType<typeof measureCr
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, { string: ["seconds", "crowd", "port"], boolean: ["json"] });
+  const given = parseArgs(Deno.args, { string: ["seconds", "crowd", "port", "only"], boolean: ["json"] });
   if (given.crowd !== undefined) {
     const seconds = Number(given.seconds ?? DEFAULT_SECONDS);
     const result = await measureCrowd(Number(given.crowd), (given.port ?? "client") as PortName, seconds);
     return given.json ? console.log(JSON.stringify(result)) : showCrowd(result);
   }
-  const cost = await measureStrangers(Number(given.seconds ?? DEFAULT_SECONDS));
+  const cost = await measureStrangers(Number(given.seconds ?? DEFAULT_SECONDS), given.only?.toString());
   if (given.json) return console.log(JSON.stringify(cost));
   const { beforeMb, highestMb, afterwardsMb, longestWriteMs, terms } = cost;
   console.log(`memory before ${beforeMb.toFixed(0)} MB, at its highest ${highestMb.toFixed(0)} MB`);
   console.log(`a minute after they have gone ${afterwardsMb.toFixed(0)} MB`);
   console.log(`ten writes took ${longestWriteMs.toFixed(0)} ms at most; ${terms} elections`);
   console.log(`without strangers they took ${cost.longestAloneMs.toFixed(0)} ms at most`);
+  console.log(`turns over 10 ms: ${cost.longTurnsBeside}, and ${cost.longTurnsAlone} without strangers`);
 }
 
 if (import.meta.main) {

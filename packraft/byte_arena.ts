@@ -8,12 +8,15 @@
 const BUFFER_BYTES = 64 * 1024;
 /** A piece that is longer than this part of a buffer gets a buffer of its own, so that little memory stays unused. */
 const PIECES = 8;
+const NO_BYTES = new Uint8Array();
 
 /** Gives out pieces of memory that share buffers. */
 export class ByteArena {
   readonly #bufferBytes: number;
   /** None until it is needed: there are many stores that are never asked. */
-  #buffer = new Uint8Array();
+  #buffer = NO_BYTES;
+  /** Its memory. To ask the array for it is a call into the engine. */
+  #memory = NO_BYTES.buffer;
   #used = 0;
 
   /**
@@ -36,13 +39,14 @@ export class ByteArena {
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
     if (sizeBytes > this.#bufferBytes / PIECES) return new Uint8Array(sizeBytes);
     // The length is looked at each time: it is 0 once someone has transferred a piece's buffer to another thread.
-    if (this.#used + sizeBytes > this.#buffer.length) {
+    if (this.#used + sizeBytes > this.#buffer.length || this.#buffer === NO_BYTES) {
       this.#buffer = new Uint8Array(this.#bufferBytes);
+      this.#memory = this.#buffer.buffer;
       this.#used = 0;
     }
     const start = this.#used;
     this.#used += sizeBytes;
     // `subarray` would do the same in twice the time.
-    return new Uint8Array(this.#buffer.buffer, start, sizeBytes);
+    return new Uint8Array(this.#memory, start, sizeBytes);
   }
 }

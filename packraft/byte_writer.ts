@@ -38,11 +38,11 @@ const NO_BYTES = new Uint8Array(0);
 
 /** A growing buffer. */
 export class ByteWriter {
-  #buffer: Uint8Array<ArrayBuffer>;
-  #view: DataView;
+  /** None until something is written: many connections are never answered. */
+  #buffer: Uint8Array<ArrayBuffer> = NO_BYTES;
   #length = 0;
   /** How far may be written without looking further: to the end of the buffer, or to the limit. */
-  #room: number;
+  #room = 0;
   #maxBytes: number;
   /** The same for the whole: a buffer that grew to the limit of each piece only would be copied for each. */
   readonly #mostBytes: number;
@@ -61,9 +61,6 @@ export class ByteWriter {
     this.#initialBytes = initialBytes;
     this.#mostBytes = maxBytes;
     this.#maxBytes = maxBytes;
-    this.#buffer = new Uint8Array(initialBytes);
-    this.#view = new DataView(this.#buffer.buffer);
-    this.#room = Math.min(initialBytes, maxBytes);
   }
 
   /** How many bytes have been written. */
@@ -111,15 +108,15 @@ export class ByteWriter {
   u16(value: number): void {
     if (!Number.isInteger(value) || value < 0 || value > 0xffff) throw outOfRange(value, 0xffff);
     this.#reserve(2);
-    this.#view.setUint16(this.#length, value);
-    this.#length += 2;
+    this.#buffer[this.#length++] = value >>> 8;
+    this.#buffer[this.#length++] = value;
   }
 
   /** Four bytes, big-endian. */
   u32(value: number): void {
     if (!Number.isInteger(value) || value < 0 || value > 0xffffffff) throw outOfRange(value, 0xffffffff);
     this.#reserve(4);
-    this.#view.setUint32(this.#length, value);
+    this.patchU32(this.#length, value);
     this.#length += 4;
   }
 
@@ -200,12 +197,16 @@ export class ByteWriter {
 
   /** Overwrites four bytes at `offset`, which must have been written before. */
   patchU32(offset: number, value: number): void {
-    this.#view.setUint32(offset, value);
+    const buffer = this.#buffer;
+    buffer[offset] = value >>> 24;
+    buffer[offset + 1] = value >>> 16;
+    buffer[offset + 2] = value >>> 8;
+    buffer[offset + 3] = value;
   }
 
   /** The CRC-32 of the bytes from `start` to `end`, going on from `seed`. */
   crc32(start: number, end: number, seed: number): number {
-    return crc32(this.#buffer, seed, start, end, this.#view);
+    return crc32(this.#buffer, seed, start, end);
   }
 
   /** The bytes from `start`, shared with this writer: valid until the next write or reset. */
@@ -248,7 +249,6 @@ export class ByteWriter {
 
   #use(buffer: Uint8Array<ArrayBuffer>): void {
     this.#buffer = buffer;
-    this.#view = new DataView(buffer.buffer);
     this.#length = 0;
     this.#room = Math.min(buffer.length, this.#maxBytes);
   }
@@ -269,10 +269,12 @@ export class ByteWriter {
       this.#spare = NO_BYTES;
     } else {
       // A little more than needed: a few short fields after a long value must not double it.
-      const bytes = Math.max(needed + this.#initialBytes, before.length * 2);
+      const bytes = needed <= this.#initialBytes
+        ? this.#initialBytes
+        : Math.max(needed + this.#initialBytes, before.length * 2);
       this.#use(new Uint8Array(Math.min(bytes, this.#mostBytes)));
     }
-    this.#buffer.set(before.subarray(0, length));
+    if (length > 0) this.#buffer.set(before.subarray(0, length));
     this.#length = length;
   }
 }

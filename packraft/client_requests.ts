@@ -9,6 +9,7 @@ import {
   MAX_CONSOLE_LINE_BYTES,
   MAX_HOST_BYTES,
   MAX_LUID_BYTES,
+  MAX_PUTS_AT_ONCE,
   MAX_QUESTION_BYTES,
   MAX_TOKEN_BYTES,
 } from "./limits.ts";
@@ -20,10 +21,12 @@ import {
   ENDPOINTS,
   KEY,
   LEVELS,
+  PAIR,
+  type Pair,
   PORT,
   VALUE,
 } from "./records.ts";
-import { bytes, fixedBytes, oneOf, record, type Schema, text, varint, withOptional } from "./schema.ts";
+import { bytes, fixedBytes, list, oneOf, record, type Schema, text, varint, withOptional } from "./schema.ts";
 
 /** The client's id: 16 bytes, drawn at random by the client. */
 export const CLIENT_ID: Schema<Uint8Array> = fixedBytes(CLIENT_ID_BYTES);
@@ -169,6 +172,12 @@ export type UnsubscribeRequest = {
   readonly subscription: string;
 };
 
+/** Puts whose sequences count up from `sequence`. They only travel together: each is a write of its own. */
+export type PutManyRequest = {
+  readonly type: "PutManyRequest";
+  readonly pairs: readonly Pair[];
+} & SessionFields;
+
 /** Any request of a client, told apart by `type`. */
 export type ClientRequest =
   | PingRequest
@@ -176,6 +185,7 @@ export type ClientRequest =
   | GetRequest
   | DataRequest
   | PutRequest
+  | PutManyRequest
   | DeleteRequest
   | SnapshotRequest
   | MembersRequest
@@ -236,4 +246,20 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
   SubscribeRequest: { number: 0x4f, schema: record({ question: bytes({ max: MAX_QUESTION_BYTES }) }) },
   UnsubscribeRequest: { number: 0x50, schema: record({ subscription: text({ max: MAX_LUID_BYTES }) }) },
   SightRequest: { number: 0x51, schema: record(NO_FIELDS) },
+  PutManyRequest: {
+    number: 0x52,
+    schema: record({ ...SESSION_FIELDS, pairs: list(PAIR, { max: MAX_PUTS_AT_ONCE }) }),
+  },
 };
+
+/** For how many requests this one stands, where requests are counted. */
+export function requestCountOf(request: ClientRequest): number {
+  return request.type === "PutManyRequest" ? request.pairs.length : 1;
+}
+
+/** The bytes of all keys and values. */
+export function pairBytesOf({ pairs }: PutManyRequest): number {
+  let bytes = 0;
+  for (const { key, value } of pairs) bytes += key.length + value.length;
+  return bytes;
+}

@@ -13,6 +13,7 @@ import {
   MAX_MEMBERS,
   MAX_PACES,
   MAX_PAIRS_PER_MESSAGE,
+  MAX_PUTS_AT_ONCE,
   MAX_REASON_BYTES,
   MAX_RESULT_BYTES,
   MAX_VERSION_BYTES,
@@ -98,6 +99,12 @@ export type DataResponse = {
 export type PutResponse = {
   readonly type: "PutResponse";
   readonly index: number;
+};
+
+/** For each put the index of a PutResponse; 0 if nothing was done for it now. Sent by itself, that put is told why. */
+export type PutManyResponse = {
+  readonly type: "PutManyResponse";
+  readonly indexes: readonly number[];
 };
 
 /** Committed at `index`; `found` says whether there was such a key. */
@@ -250,6 +257,7 @@ export type ClientResponse =
   | GetResponse
   | DataResponse
   | PutResponse
+  | PutManyResponse
   | DeleteResponse
   | RedirectResponse
   | SnapshotResponse
@@ -395,5 +403,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       events: list(EVENT_REPORT, { max: MAX_EVENTS }),
     }),
   },
+  PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_AT_ONCE }) }) },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

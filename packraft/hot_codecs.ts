@@ -25,6 +25,8 @@ import { bool, type Codec } from "./schema.ts";
 /** The cluster that was named last: a node hears of no other. */
 let lastClusterId = "";
 let lastClusterUid = "";
+/** A follower hears its leader, and hardly anybody else. */
+let lastHost = "";
 
 /** Nearly no envelope has any. */
 function writeHeaders(writer: ByteWriter, headers: Uint8Array | undefined): void {
@@ -65,7 +67,7 @@ export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
       wallMs: reader.varint(),
       level: reader.varint(),
       luid: reader.text(MAX_LUID_BYTES),
-      host: reader.text(MAX_HOST_BYTES),
+      host: lastHost = reader.text(MAX_HOST_BYTES, lastHost),
       peerPort: PORT.read(reader),
       addressIndex: reader.varint(),
     }),

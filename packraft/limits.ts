@@ -39,6 +39,10 @@ export const MAX_PAGE_BYTES = 2 * 1024 * 1024;
 export const MAX_BATCH_COMMANDS = 65_536;
 /** The most entries in one AppendEntriesRequest. */
 export const MAX_ENTRIES_PER_MESSAGE = 16_384;
+/** The most puts in one PutManyRequest. */
+export const MAX_PUTS_AT_ONCE = 512;
+/** The most bytes that their keys and values have together. So the frame is shorter than any limit that a node can set. */
+export const MAX_PUT_BYTES_AT_ONCE = 49_152;
 /** The most pairs in one DataResponse. */
 export const MAX_PAIRS_PER_MESSAGE = 65_536;
 /** The most bytes of a snapshot in one InstallSnapshotRequest. */

@@ -113,8 +113,18 @@ export type Pair = {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 };
+const PAIR_FIELDS = record({ key: KEY, value: VALUE });
 /** The form in bytes of {@linkcode Pair}. */
-export const PAIR: Schema<Pair> = record({ key: KEY, value: VALUE });
+export const PAIR: Schema<Pair> = {
+  ...PAIR_FIELDS,
+  ...writtenOut<Pair>(PAIR_FIELDS, {
+    write(writer, { key, value }) {
+      KEY.write(writer, key);
+      VALUE.write(writer, value);
+    },
+    read: (reader) => ({ key: KEY.read(reader), value: VALUE.read(reader) }),
+  }),
+};
 
 /** Another door of a member, on the same host: for Deno KV's clients it is "http". */
 export type Endpoint = {

@@ -265,9 +265,10 @@ export function withOptional<T, Name extends keyof T & string>(
     write: (writer, value) => whole.write(writer, { ...nothing, ...value } as T),
     read(reader) {
       const value = whole.read(reader);
-      const isThere = (name: string) => !names.includes(name as Name) || !isEmpty(value[name as Name]);
-      if (names.every(isThere)) return value;
-      return Object.fromEntries(Object.entries(value as object).filter(([name]) => isThere(name))) as T;
+      if (!names.some((name) => isEmpty(value[name]))) return value;
+      const present: Partial<T> = {};
+      for (const name in value) if (!(name in nothing && isEmpty(value[name]))) present[name] = value[name];
+      return present as T;
     },
   };
 }

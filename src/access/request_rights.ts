@@ -34,6 +34,7 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   QueryRequest: "read",
   SubscribeRequest: "read",
   PutRequest: "write",
+  PutManyRequest: "write",
   DeleteRequest: "write",
   SubmitRequest: "write",
   SnapshotRequest: "admin",
@@ -79,6 +80,8 @@ function holdsAllOf(
     case "PutRequest":
     case "DeleteRequest":
       return holdsKey(identity, "", request.key);
+    case "PutManyRequest":
+      return request.pairs.every(({ key }) => holdsKey(identity, "", key));
     case "DataRequest":
       return holdsRange(identity, "", ALL_KEYS);
     case "SubmitRequest":

@@ -15,6 +15,7 @@ const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> =
   GetRequest: "GetResponse",
   DataRequest: "DataResponse",
   PutRequest: "PutResponse",
+  PutManyRequest: "PutManyResponse",
   DeleteRequest: "DeleteResponse",
   SubmitRequest: "SubmitResponse",
   QueryRequest: "QueryResponse",
@@ -62,7 +63,8 @@ export function readModeOf(request: ClientRequest): ReadMode | undefined {
 
 /** Whether a request changes something. */
 export function isWrite(request: ClientRequest): boolean {
-  return request.type === "PutRequest" || request.type === "DeleteRequest" ||
+  return request.type === "PutRequest" || request.type === "PutManyRequest" ||
+    request.type === "DeleteRequest" ||
     request.type === "SubmitRequest" || request.type === "ChangeMembersRequest";
 }
 

@@ -14,8 +14,9 @@ import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "./options.ts";
 import { isPage, type Page, type PageQueue } from "./page_queue.ts";
 import { type ClientPlatform, nameOf, type ServerAddress } from "./platform.ts";
+import { PutGroup } from "./put_group.ts";
 import { Troubles } from "./troubles.ts";
-import { TurnClock } from "./turn_clock.ts";
+import { atEndOfTurn, TurnClock } from "./turn_clock.ts";
 
 /**
  * With less time left than this, the client begins no further attempt after a failure. The deadline would cut the
@@ -55,6 +56,8 @@ export class Caller {
   readonly #trusted: Set<string>;
   /** The limits of the last call without options. Hundreds of calls begin in one turn and share them. */
   #limits: CallLimits = { deadlineMs: 0, timeoutMs: 0, signal: undefined };
+  /** The puts of this turn that have not left yet. */
+  #group: PutGroup<CallUser> | undefined;
   #isClosed = false;
 
   constructor(options: CallerOptions) {
@@ -80,23 +83,70 @@ export class Caller {
 
   /** Sends a request, in as many attempts as it needs, and tells `user` how it ended. */
   call(request: ClientRequest, limits: CallLimits, user: CallUser): void {
-    const leader = needsLeader(request) ? this.#search.leader : undefined;
+    if (request.type === "PutRequest" && this.#group?.add(request, limits, user) === true) return;
+    this.#sendGroup(); // requests leave in the order of the calls
+    if (request.type !== "PutRequest") return this.#send(request, limits, user);
+    this.#group = new PutGroup(request, limits, user);
+    atEndOfTurn(this.#sendGroup);
+  }
+
+  #send(request: ClientRequest, limits: CallLimits, user: CallUser): void {
+    const ended = (server: ServerAddress, outcome: Outcome) =>
+      this.#goOn(request, limits, user, server, outcome);
     try {
-      const leftMs = this.#remainingMs(limits, false);
-      if (leader === undefined || this.#options.isOneShot) return tell(user, this.#pursue(request, limits));
-      // The usual case, kept short: the leader is known and answers.
-      this.#connectionTo(leader).ask(
-        request,
-        this.#limitMs(request, leftMs),
-        this.#clock.now(),
-        (outcome) => {
-          if (isFinal(request, outcome)) return user.answered(outcome.responses);
-          tell(user, this.#pursue(request, limits, { server: leader, outcome }));
-        },
-      );
+      if (!this.#askLeader(request, limits, ended)) tell(user, this.#pursue(request, limits));
     } catch (error) {
       user.failed(error);
     }
+  }
+
+  readonly #sendGroup = (): void => {
+    // A put that fails at once lets the next one begin, and with it another group.
+    for (let group = this.#group; group !== undefined; group = this.#group) {
+      this.#group = undefined;
+      this.#sendTogether(group);
+    }
+  };
+
+  #sendTogether(group: PutGroup<CallUser>): void {
+    const { limits } = group;
+    const ended = (server: ServerAddress, ofAll: Outcome) =>
+      group.forEach((put, user, place) => {
+        const outcome = group.outcomeAt(place, ofAll);
+        if (outcome === undefined) this.#send(put, limits, user);
+        else this.#goOn(put, limits, user, server, outcome);
+      });
+    try {
+      if (group.size > 1 && this.#askLeader(group.request, limits, ended)) return;
+    } catch {
+      // Nothing was sent. Each put finds out below why not.
+    }
+    group.forEach((put, user) => this.#send(put, limits, user));
+  }
+
+  /** The usual case, kept short: the leader is known. Returns false if it is not that case. */
+  #askLeader(
+    request: ClientRequest,
+    limits: CallLimits,
+    ended: (leader: ServerAddress, outcome: Outcome) => void,
+  ): boolean {
+    const leader = needsLeader(request) ? this.#search.leader : undefined;
+    const limitMs = this.#limitMs(request, this.#remainingMs(limits, false));
+    if (leader === undefined || this.#options.isOneShot) return false;
+    this.#connectionTo(leader).ask(request, limitMs, this.#clock.now(), (outcome) => ended(leader, outcome));
+    return true;
+  }
+
+  /** The first attempt has ended. */
+  #goOn(
+    request: ClientRequest,
+    limits: CallLimits,
+    user: CallUser,
+    server: ServerAddress,
+    outcome: Outcome,
+  ): void {
+    if (isFinal(request, outcome)) user.answered(outcome.responses);
+    else tell(user, this.#pursue(request, limits, { server, outcome }));
   }
 
   /**
@@ -105,6 +155,7 @@ export class Caller {
    * @param serverNumber which server to ask first, from 0; by default one that suits the request
    */
   stream(request: ClientRequest, limits: CallLimits, pages: PageQueue, serverNumber?: number): void {
+    this.#sendGroup();
     const server = serverNumber === undefined ? undefined : this.#options.servers[serverNumber];
     this.#pursue(request, limits, server && { server }, pages).then(([last]) => {
       if (last !== undefined && isPage(last)) pages.push(last);

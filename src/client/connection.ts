@@ -25,6 +25,7 @@ import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ByteStream, ClientPlatform, ServerAddress } from "./platform.ts";
 import { RequestTable } from "./request_table.ts";
 import { numberOfId, TransactionIds } from "./transaction_ids.ts";
+import { atEndOfTurn } from "./turn_clock.ts";
 
 /** The transaction id of the greeting. Requests count from 1. */
 const HELLO_ID = "0";
@@ -231,7 +232,7 @@ export class Connection {
   #scheduleWrite(stream: ByteStream): void {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    queueMicrotask(() => void this.#write(stream));
+    atEndOfTurn(() => void this.#write(stream));
   }
 
   async #write(stream: ByteStream): Promise<void> {
@@ -379,6 +380,7 @@ const NO_MORE_NEWS = { type: "SubscribeResponse", isOver: true, toldUpTo: 0, new
 /** Responses without bytes, which cannot share memory with the read buffer. */
 const WITHOUT_BYTES: ReadonlySet<ClientResponse["type"]> = new Set([
   "PutResponse",
+  "PutManyResponse",
   "DeleteResponse",
   "RedirectResponse",
   "ErrorResponse",

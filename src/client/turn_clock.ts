@@ -6,6 +6,13 @@
  */
 import type { ClientPlatform } from "./platform.ts";
 
+const SETTLED = Promise.resolve();
+
+/** Does what `queueMicrotask` does, without its call into the runtime. */
+export function atEndOfTurn(run: () => void): void {
+  SETTLED.then(run);
+}
+
 export class TurnClock {
   readonly #platform: ClientPlatform;
   #turnMs: number | undefined;
@@ -18,8 +25,12 @@ export class TurnClock {
   now(): number {
     if (this.#turnMs === undefined) {
       this.#turnMs = this.#platform.now();
-      queueMicrotask(() => this.#turnMs = undefined);
+      atEndOfTurn(this.#forget);
     }
     return this.#turnMs;
   }
+
+  readonly #forget = (): void => {
+    this.#turnMs = undefined;
+  };
 }

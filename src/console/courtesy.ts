@@ -27,7 +27,7 @@ export function politePeerMessage(message: PeerMessage): string {
         : `I'm sorry, ${REFUSALS[message.refusal]}.`;
     case "AppendEntriesRequest": {
       const { entries, prevLogIndex, leaderCommit } = message;
-      const last = entries[entries.length - 1];
+      const last = entries.at(-1);
       if (last === undefined) {
         return `Hello, I still lead term ${term}. We all agree up to entry ${leaderCommit}.`;
       }
@@ -109,6 +109,7 @@ export function politeRequest(request: ClientRequest): string {
       return request.to === 0
         ? "Would you let somebody else lead, please?"
         : `Would you let node ${request.to} lead, please?`;
+    case "PutManyRequest":
     case "StatusRequest":
     case "SubscribeRequest":
     case "UnsubscribeRequest":
@@ -144,6 +145,7 @@ export function politeResponse(response: ClientResponse): string {
       return `${AYE} Node ${response.leader} leads now.`;
     case "HelloResponse":
       return `Hello! I am node ${response.node}, at your service.`;
+    case "PutManyResponse":
     case "StatusResponse":
     case "SubscribeResponse":
     case "UnsubscribeResponse":

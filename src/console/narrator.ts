@@ -61,8 +61,8 @@ export class MessageCounts {
   readonly #counts = new Map<MessageType, number>();
   heartbeats = 0;
 
-  note(type: MessageType): void {
-    this.#counts.set(type, (this.#counts.get(type) ?? 0) + 1);
+  note(type: MessageType, count = 1): void {
+    this.#counts.set(type, (this.#counts.get(type) ?? 0) + count);
   }
 
   get total(): number {
@@ -102,6 +102,11 @@ export class Narrator {
     for (const listener of this.listeners) listener.hear(sentence);
   };
 
+  /** A name for the next message to another node. Empty unless the log has a line that it would lead to. */
+  nextLuid(): string {
+    return this.#options.serverMsgs || this.isVerbose ? this.#options.nextLuid() : "";
+  }
+
   /**
    * Notes a message to another node. `luid` is this node's name for it. Returns whether it only shows that this node is
    * alive.
@@ -111,21 +116,21 @@ export class Narrator {
     if (this.#options.serverMsgs || this.isVerbose) {
       this.#log(luid, `tells node ${to}: ${this.#textOf(message)}`, { peer: to, sent: message.type, luid });
     }
-    this.#show(isHeartbeat, () => `to node ${to}: ${this.#textOf(message)}`);
+    if (this.listeners.size > 0) this.#show(isHeartbeat, `to node ${to}`, message);
     return isHeartbeat;
   }
 
-  /** Notes a message from another node. `luid` is the sender's name for it. */
+  /** Notes a message from another node. `luid` is the sender's name for it, if it has one. */
   received(from: number, message: PeerMessage, luid: string): void {
     const isHeartbeat = this.#count(this.receivedCounts, -from, message);
     if (this.#options.serverMsgs || this.isVerbose) {
       this.#log(
-        `${this.#options.nextLuid()} (${luid} there)`,
+        this.nextLuid() + (luid === "" ? "" : ` (${luid} there)`),
         `hears from node ${from}: ${this.#textOf(message)}`,
-        { peer: from, received: message.type, luid_there: luid },
+        { peer: from, received: message.type, luid_there: luid || undefined },
       );
     }
-    this.#show(isHeartbeat, () => `from node ${from}: ${this.#textOf(message)}`);
+    if (this.listeners.size > 0) this.#show(isHeartbeat, `from node ${from}`, message);
   }
 
   /**
@@ -133,7 +138,9 @@ export class Narrator {
    * second.
    */
   asked(asker: Asker, request: ClientRequest): void {
-    this.requestCounts.note(request.type);
+    // Whoever counts puts does not care how they have travelled.
+    if (request.type === "PutManyRequest") this.requestCounts.note("PutRequest", request.pairs.length);
+    else this.requestCounts.note(request.type);
     if (!this.#showsClients || ASKED_BY_ITSELF.has(request.type)) return;
     const text = this.#options.isPolite
       ? this.#repeats.asked(politeRequest(request))
@@ -143,7 +150,9 @@ export class Narrator {
 
   /** Returns the same responses. If somebody wants to see them, each is shown when it leaves. */
   answered(asker: Asker, responses: Iterable<ClientResponse>): Iterable<ClientResponse> {
-    return this.#showsClients ? this.#told(asker, responses) : responses;
+    if (!this.#showsClients) return responses;
+    // What was read already must leave before the next write, which may change its bytes.
+    return Array.isArray(responses) ? [...this.#told(asker, responses)] : this.#told(asker, responses);
   }
 
   *#told(asker: Asker, responses: Iterable<ClientResponse>): Generator<ClientResponse> {
@@ -194,10 +203,10 @@ export class Narrator {
     log(isPolite ? text : `${turn()} ${luid} ${text}`, { level: serverMsgs ? "info" : "debug", fields });
   }
 
-  #show(isHeartbeat: boolean, text: () => string): void {
+  #show(isHeartbeat: boolean, way: string, message: PeerMessage): void {
     for (const listener of this.listeners) {
       if (listener.serverMsgs === "all" || (listener.serverMsgs === "on" && !isHeartbeat)) {
-        listener.hear(text());
+        listener.hear(`${way}: ${this.#textOf(message)}`);
       }
     }
   }

@@ -228,14 +228,14 @@ export class KeyValueMachine implements StateMachine {
   *packedPairs(): Generator<Uint8Array> {
     const { now, spaces } = this.#state;
     for (const pair of withPauses(spaces.native.pairs.capture(), now)) {
-      yield pair === undefined ? PAUSE : pair.bytes.slice();
+      yield pair === undefined ? PAUSE : this.#copies.copy(pair.bytes);
     }
   }
 
   /** A copy of the value. Later writes do not change it. */
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.view(key);
-    return value === undefined ? undefined : this.copy(value);
+    return value === undefined ? undefined : this.#copies.copy(value);
   }
 
   /** These keys will be read next. {@linkcode KeyValueMachine.prepare} does the same for puts. */
@@ -246,11 +246,6 @@ export class KeyValueMachine implements StateMachine {
   /** The value of a key without a copy. Valid until the next write. */
   view(key: Uint8Array): Uint8Array | undefined {
     return this.#state.spaces.native.pairs.get(key, this.#state.now);
-  }
-
-  /** Copies a value that {@linkcode KeyValueMachine.view} has returned. */
-  copy(value: Uint8Array): Uint8Array {
-    return this.#copies.copy(value);
   }
 
   /**

@@ -30,12 +30,13 @@ export class KeyValueRequests implements OwnRequests {
     this.#machine = machine;
   }
 
-  writeCommand(writer: ByteWriter, request: OwnWrite): void {
-    if (request.type === "PutRequest") writePut(writer, request.key, request.value);
-    else writeDelete(writer, request.key);
+  writeCommand(writer: ByteWriter, request: OwnWrite, place: number): void {
+    if (request.type === "DeleteRequest") return writeDelete(writer, request.key);
+    const pair = request.type === "PutRequest" ? request : request.pairs[place];
+    if (pair !== undefined) writePut(writer, pair.key, pair.value);
   }
 
-  responseTo(type: OwnWrite["type"], index: number, result: Uint8Array): ClientResponse {
+  responseTo(type: "PutRequest" | "DeleteRequest", index: number, result: Uint8Array): ClientResponse {
     if (type === "PutRequest") return { type: "PutResponse", index };
     return { type: "DeleteResponse", index, found: result[0] === DELETED[0] };
   }
@@ -59,7 +60,7 @@ export class KeyValueRequests implements OwnRequests {
   }
 
   #responseWith(view: Uint8Array | undefined, { appliedIndex, isAgeKnown, ageMs }: Seen): ClientResponse {
-    const value = view === undefined ? NO_VALUE : this.#machine.copy(view);
+    const value = view ?? NO_VALUE;
     return { type: "GetResponse", found: view !== undefined, value, appliedIndex, isAgeKnown, ageMs };
   }
 

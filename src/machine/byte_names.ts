@@ -9,7 +9,7 @@ const codes: number[] = [];
 
 /** The name of up to some ten thousand bytes. */
 export function nameOfBytes(bytes: Uint8Array): string {
-  codes.length = bytes.length;
+  if (codes.length !== bytes.length) codes.length = bytes.length;
   for (let i = 0; i < bytes.length; i++) codes[i] = bytes[i] ?? 0;
   return String.fromCharCode.apply(null, codes);
 }

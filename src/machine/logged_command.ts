@@ -24,10 +24,14 @@ export interface SessionFields {
   readonly answeredUpTo: number;
 }
 
-/** Begins the data of an entry. The machine's command is to be written behind it. */
-export function writeSession(writer: ByteWriter, { clientId, sequence, answeredUpTo }: SessionFields): void {
+/** Begins the data of a write, or of the one that follows `place` writes later. The machine's command is to be written behind it. */
+export function writeSession(
+  writer: ByteWriter,
+  { clientId, sequence, answeredUpTo }: SessionFields,
+  place = 0,
+): void {
   writer.raw(clientId);
-  writer.varint(sequence);
+  writer.varint(sequence + place);
   writer.varint(answeredUpTo);
 }
 

@@ -7,7 +7,7 @@
  */
 import type { ByteWriter, ClientRequestOf, ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
 
-export type OwnWrite = ClientRequestOf<"PutRequest" | "DeleteRequest">;
+export type OwnWrite = ClientRequestOf<"PutRequest" | "PutManyRequest" | "DeleteRequest">;
 /** A read, of any machine. */
 export type Read = OwnRead | ClientRequestOf<"QueryRequest">;
 export type OwnRead = ClientRequestOf<"GetRequest" | "DataRequest">;
@@ -25,15 +25,15 @@ export interface LeasedKey {
 export interface OwnRequests {
   /** All that goes with a lease. Who may not write all of it may not touch the lease. */
   pairsOfLease(lease: number): Iterable<LeasedKey>;
-  /** Writes the command that a request stands for. */
-  writeCommand(writer: ByteWriter, request: OwnWrite): void;
+  /** Writes the command that a request stands for; of several, the one at `place`. */
+  writeCommand(writer: ByteWriter, request: OwnWrite, place: number): void;
   /** What a client is told of the result of such a command, which the entry at `index` carried out. */
-  responseTo(type: OwnWrite["type"], index: number, result: Uint8Array): ClientResponse;
+  responseTo(type: "PutRequest" | "DeleteRequest", index: number, result: Uint8Array): ClientResponse;
   /** These reads come next: what they need can be looked at for all of them at once. This changes nothing. */
   prepare?(reads: readonly Read[]): void;
   /**
    * The answer to a read: an array if it was read now, else responses that are read as they are taken. `seen` tells which
-   * state that is, at the moment at which it is asked.
+   * state that is, at the moment at which it is asked. The bytes of a response are valid until the next write.
    */
   answerTo(request: OwnRead, seen: () => Seen): Iterable<ClientResponse>;
 }

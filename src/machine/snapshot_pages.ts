@@ -97,7 +97,7 @@ export function* sessionPages(sessions: Iterable<readonly [string, Session]>): G
   };
   for (const [name, session] of sessions) {
     if (writer === undefined) {
-      writer = new ByteWriter(PAGE_BYTES + 4_096);
+      writer = new ByteWriter();
       writer.u32(0);
       count = 0;
     }

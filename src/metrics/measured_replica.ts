@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
+import { type ClientResponse, type Entry, type PeerMessage, requestCountOf } from "../../packraft/mod.ts";
 import type { NodeId, Speaker } from "../raft/mod.ts";
 import { Replica, type ReplicaOptions, type ReplicaOutput, type ReplicaRequest } from "../replica/mod.ts";
 import { measuredStorage } from "./measured_storage.ts";
@@ -77,9 +77,9 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     const kind = kindOf(request.type);
     const timed = this.#timed[kind];
     if (timed === undefined) {
-      this.#timed[kind] = asker.timed = { kind, beganMs: this.#beganMs, count: 1 };
+      this.#timed[kind] = asker.timed = { kind, beganMs: this.#beganMs, count: requestCountOf(request) };
       if (kind === "write") this.#queuedMs ??= this.#beganMs;
-    } else timed.count++;
+    } else timed.count += requestCountOf(request);
     super.request(asker, request);
   }
 

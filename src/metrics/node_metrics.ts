@@ -126,6 +126,7 @@ function withoutNumbers(reason: string): string {
 export function kindOf(type: string): RequestKind {
   switch (type) {
     case "PutRequest":
+    case "PutManyRequest":
     case "DeleteRequest":
     case "SubmitRequest":
       return "write";

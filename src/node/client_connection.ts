@@ -25,6 +25,8 @@ const MAX_OWED_BYTES = 1024 * 1024;
 const WRITE_BYTES = 256 * 1024;
 /** What a part of an answer counts for that took time and has nothing in it. */
 const PAUSE_BYTES = 64 * 1024;
+/** A buffer grows by doubling, and those that it has outgrown stay until garbage is collected. */
+export const MEMORY_PER_BYTE = 2;
 const FIRST_BUFFER_BYTES = 4 * 1024;
 /** A buffer that has grown larger than this is freed after use. */
 const KEPT_BUFFER_BYTES = 64 * 1024;
@@ -33,7 +35,7 @@ const KEPT_BUFFER_BYTES = 64 * 1024;
 export interface SharedWriting {
   /** Limits how much of long answers is made in one turn. */
   readonly budget: TurnBudget;
-  /** Counts the bytes of answers that exist and that clients have not taken. */
+  /** Counts the memory of answers that exist and that clients have not taken. */
   readonly unread: ByteRoom;
   /** Long answers take about a kibibyte each before any of them is made. */
   readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
@@ -217,7 +219,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   }
 
   #countUnread(): void {
-    const bytes = this.#isGone ? 0 : this.#filling.length + this.#leaving.length;
+    const bytes = this.#isGone ? 0 : MEMORY_PER_BYTE * (this.#filling.length + this.#leaving.length);
     const more = bytes - this.#unreadBytes;
     this.#unreadBytes = bytes;
     this.#shared.unread.change(more);

@@ -11,6 +11,7 @@ import {
   type Packet,
   PacketReader,
   type PackraftError,
+  pairBytesOf,
 } from "../../packraft/mod.ts";
 import { type AccessPolicy, OWN_PROCESS, type PairsOfLease } from "../access/mod.ts";
 import type { Limits } from "../config/limits.ts";
@@ -18,7 +19,7 @@ import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
 import { ByteRoom } from "./byte_room.ts";
-import { ClientConnection, type SharedWriting } from "./client_connection.ts";
+import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
 import { badRequest, clusterRefusalOf, encryptionRefusalOf, notAllowed, notNow } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
 import type { TroubleLog } from "./trouble_log.ts";
@@ -44,7 +45,7 @@ const REQUEST_OVERHEAD_BYTES = 256;
  * there is room. Without this, two hundred clients that each sent some thousand reads made a node build hundreds of
  * megabytes of answers before it could send the first.
  */
-const ANSWER_BYTES = 4 * 1024;
+const ANSWER_BYTES = MEMORY_PER_BYTE * 4 * 1024;
 
 /** About how much memory a subscription takes besides the keys that it names. */
 const SUBSCRIPTION_BYTES = 1024;
@@ -77,6 +78,8 @@ export class ClientAsker {
   readonly client: ClientConnection;
   readonly transactionId: string;
   readonly bytes: number;
+  /** How much of the share for answers is set aside for it. */
+  answerBytes = 0;
   isAnswered = false;
   /** For one request of each turn: when it came. */
   timed: Timed | undefined;
@@ -107,7 +110,7 @@ export class ClientListener {
   readonly #writing: SharedWriting;
   readonly #reading: SharedReading;
   /** The connections with answers of this turn that have not been written. */
-  readonly #toWrite: ClientConnection[] = [];
+  #toWrite: ClientConnection[] = [];
   readonly #forgetAccess: () => void;
   #port: Port | undefined;
 
@@ -176,6 +179,7 @@ export class ClientListener {
     if (isAnswered) return;
     asker.isAnswered = true;
     this.#answer(client, transactionId, responses);
+    this.#writing.unread.change(-asker.answerBytes);
     this.#pending.change(-bytes);
   }
 
@@ -210,7 +214,10 @@ export class ClientListener {
 
   /** Writes the answers of this turn. */
   flush(): void {
-    for (const client of this.#toWrite.splice(0)) client.write();
+    const clients = this.#toWrite;
+    if (clients.length === 0) return;
+    this.#toWrite = [];
+    for (const client of clients) client.write();
   }
 
   #answer(client: ClientConnection, transactionId: string, responses: Iterable<ClientResponse>): void {
@@ -296,8 +303,11 @@ export class ClientListener {
       return client.hasRoomForMore;
     }
     if (message.type === "UnsubscribeRequest") client.tellNoMore(message.subscription);
+    const asker = new ClientAsker(client, transactionId, bytes, number);
+    if (message.type === "GetRequest" || message.type === "QueryRequest") asker.answerBytes = ANSWER_BYTES;
     this.#pending.change(bytes);
-    this.#options.request(new ClientAsker(client, transactionId, bytes, number), message);
+    this.#writing.unread.change(asker.answerBytes);
+    this.#options.request(asker, message);
     return this.#pending.hasRoom && client.hasRoomForMore;
   }
 
@@ -407,11 +417,13 @@ class Conversation implements StreamUser, PacketUser {
   }
 }
 
-/** The memory that a request takes until it is answered, with the answer that will be made at once. */
+/** The memory that a request takes until it is answered. */
 function bytesOf(request: ClientRequest): number {
+  if (request.type === "PutManyRequest") {
+    return REQUEST_OVERHEAD_BYTES * request.pairs.length + pairBytesOf(request);
+  }
   if (request.type === "SubmitRequest") return REQUEST_OVERHEAD_BYTES + request.command.length;
-  if (request.type === "QueryRequest") return REQUEST_OVERHEAD_BYTES + request.question.length + ANSWER_BYTES;
-  if (request.type === "GetRequest") return REQUEST_OVERHEAD_BYTES + request.key.length + ANSWER_BYTES;
+  if (request.type === "QueryRequest") return REQUEST_OVERHEAD_BYTES + request.question.length;
   const keyBytes = "key" in request ? request.key.length : 0;
   const valueBytes = "value" in request ? request.value.length : 0;
   return REQUEST_OVERHEAD_BYTES + keyBytes + valueBytes;

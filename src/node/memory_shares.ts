@@ -17,14 +17,11 @@ export interface MemoryShares {
    */
   readonly peerFrameBytes: number;
   readonly clientFrameBytes: number;
-  /**
-   * Requests without an answer, together with the answers that will be made at once. When it is full, no more requests
-   * are read.
-   */
+  /** Requests without an answer. When it is full, no more requests are read. */
   readonly requestBytes: number;
   /**
-   * Answers that clients have not taken. When it is full, no more long answers are made, and slow readers are closed if
-   * others wait.
+   * Answers that clients have not taken, and room for those of reads that wait. When it is full, each client has one
+   * request at a time, no more long answers are made, and slow readers are closed if others wait.
    */
   readonly answerBytes: number;
 }

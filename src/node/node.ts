@@ -136,7 +136,7 @@ export class Node {
     this.#peerListener = new PeerListener({
       ...shared,
       node: options.node,
-      receive: (envelope, message) => this.#receive(envelope, message),
+      receive: (envelope, message) => this.#loop.takeIn(message.type, this.#receive, envelope, message),
       receiveStranger: (envelope, message) => this.#receiveStranger(envelope, message),
     });
     const { ownRequests, machine } = store;
@@ -260,16 +260,14 @@ export class Node {
 
   // ---------------------------------------------------------------------------------- what arrives
 
-  #receive(envelope: PeerEnvelope, message: PeerMessage): void {
-    this.#loop.takeIn(message.type, () => {
-      const { from, luid } = envelope;
-      this.#narrator.received(from, message, luid);
-      this.#sightings.received(from, message);
-      this.#strangers.heardOwn(from);
-      this.#links.heard(from, envelope);
-      this.#replica.receive(from, message, envelope);
-    });
-  }
+  readonly #receive = (envelope: PeerEnvelope, message: PeerMessage): void => {
+    const { from, luid } = envelope;
+    this.#narrator.received(from, message, luid);
+    this.#sightings.received(from, message);
+    this.#strangers.heardOwn(from);
+    this.#links.heard(from, envelope);
+    this.#replica.receive(from, message, envelope);
+  };
 
   /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
   #receiveStranger(envelope: PeerEnvelope, message: PeerMessage): void {
@@ -282,7 +280,7 @@ export class Node {
     });
     if (theirs !== undefined) return this.#fail(inAnotherCluster(this.#options, this.#cluster, theirs));
     if (!this.#strangers.mayTell(message, this.#platform.now())) return;
-    const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, this.#luids.next("peer-message"));
+    const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
     this.#links.sendToStranger(envelope, notice);
   }
 
@@ -302,7 +300,7 @@ export class Node {
   // ----------------------------------------------------------------------------------- what leaves
 
   #send(to: number, message: PeerMessage): void {
-    const luid = this.#luids.next("peer-message");
+    const luid = this.#narrator.nextLuid();
     this.#sightings.sent(to, message, this.#narrator.sent(to, message, luid));
     const frame = this.#packetTo(to, message, luid);
     if (message.type === "RejoinResponse") this.#links.sendAnew(to, frame);
@@ -318,7 +316,7 @@ export class Node {
       from: this.#options.node,
       to,
       life: this.#replica.life,
-      wallMs: this.#platform.wallNow(),
+      wallMs: this.#loop.wallMs,
       level: this.#replica.store.levels.length,
       luid,
       host,
@@ -339,10 +337,9 @@ export class Node {
     // There are as many commits as writes, so the log leaves them out. The log of messages shows each.
     if (event.kind === "committed") return this.#requirePinnedCluster();
     this.#sightings.happened(event);
-    const line = `${this.#loop.turn} ${sentenceOfEvent(event)}`;
     const kind = repeatedKindOf(event);
-    if (kind === undefined) this.#log(line, detailsOfEvent(event));
-    else this.#trouble.say(kind, line, detailsOfEvent(event));
+    const log = kind === undefined ? this.#log : this.#trouble.logFor(kind);
+    log?.(`${this.#loop.turn} ${sentenceOfEvent(event)}`, detailsOfEvent(event));
     this.#maybeStay(event);
     if (event.kind === "runsElsewhere") this.#failSoon(runsElsewhere(this.#options));
     if (event.kind === "removed") this.#leave(event.index);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Packet, type PacketReader, PackraftError } from "../../packraft/mod.ts";
+import { type Packet, type PacketReader, PackraftError, requestCountOf } from "../../packraft/mod.ts";
 import { LargeBuffers } from "./large_buffers.ts";
 import type { ByteStream } from "./platform.ts";
 import type { TurnBudget } from "./turn_budget.ts";
@@ -22,18 +22,16 @@ const BATCH_READ_BYTES = 64 * 1024;
  * otherwise hold hundreds of buffers.
  */
 const MAX_BATCH_READERS = 128;
-/** Shorter reads do not count towards the budget: it would cost more to end the turn than to read them. */
-const LARGE_READ_BYTES = 64 * 1024;
 /** How much the connections of a listener may read in one turn of the event loop: some milliseconds of work. */
 export const READ_BYTES_PER_TURN = 4 * 1024 * 1024;
 
 /**
  * Short packets cost work too: a client that sent eight thousand reads at once stopped everything else for a tenth of a
- * second. So each packet counts as `PACKET_BYTES`, which allows two thousand in a turn. They are counted in groups of
- * this many.
+ * second. So each packet counts as `PACKET_BYTES`, which allows two thousand in a turn.
  */
-const PACKETS_COUNTED = 256;
 const PACKET_BYTES = 2 * 1024;
+/** What each further put in a packet counts as. */
+const PUT_BYTES = 512;
 
 /**
  * Whoever sends little is served in any case: of each read so many packets are taken although the budget of the turn is
@@ -49,7 +47,6 @@ export class SharedReading {
   readonly budget: TurnBudget;
   readonly buffers: LargeBuffers;
   readonly batchBuffers: LargeBuffers;
-  #packetCount = 0;
 
   constructor(
     budget: TurnBudget,
@@ -59,11 +56,6 @@ export class SharedReading {
     this.budget = budget;
     this.buffers = buffers;
     this.batchBuffers = batchBuffers;
-  }
-
-  /** Counts a packet that is handed over. */
-  countPacket(): void {
-    if (++this.#packetCount % PACKETS_COUNTED === 0) this.budget.spend(PACKETS_COUNTED * PACKET_BYTES);
   }
 }
 
@@ -112,7 +104,8 @@ export class PacketIntake {
   came(byteCount: number | null): void {
     if (this.#isClosed) return;
     if (byteCount === null) return this.#finish(incompletenessOf(this.#reader));
-    if (byteCount >= LARGE_READ_BYTES) this.#shared.budget.spend(byteCount);
+    // Short reads too: hundreds of connections that were read in short pieces held up a leader until it was deposed.
+    this.#shared.budget.spend(byteCount);
     this.#cameBytes = byteCount;
     this.#promptLeft = PROMPT_PACKETS;
     this.#isWhole = false;
@@ -131,8 +124,9 @@ export class PacketIntake {
         if (!shared.budget.hasRoom && this.#promptLeft <= 0) return shared.budget.whenRoom(this.resume);
         const packet = this.#reader.next();
         if (packet === undefined) break;
-        shared.countPacket();
-        this.#promptLeft--;
+        const count = packet.family === "request" ? Math.max(1, requestCountOf(packet.message)) : 1;
+        shared.budget.spend(PACKET_BYTES + (count - 1) * PUT_BYTES);
+        this.#promptLeft -= count;
         this.#isWhole = true;
         isMore = this.#user.handle(packet);
         if (this.#isClosed) return;

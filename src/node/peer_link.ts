@@ -72,10 +72,11 @@ export class PeerLink implements StreamUser {
   #heardMs = 0;
   #openedMs = 0;
   #cancelWatch: (() => void) | undefined;
-  readonly #refusal = new Uint8Array(MAX_REFUSAL_BYTES);
+  readonly #refusal: Uint8Array;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
+    this.#refusal = new Uint8Array(options.lingerMs > 0 ? MAX_REFUSAL_BYTES : 0);
   }
 
   /** Sends a frame, or drops it. The caller never learns which. The frame is copied before this returns. */

@@ -65,7 +65,8 @@ export class PeerLinks {
   heard(node: number, address: HeardAddress): void {
     this.#links.get(node)?.link.heard();
     if (address.peerPort === 0 || address.host === "") return;
-    this.#heardAt.delete(node);
+    // The order matters only in a crowd. To change it with each message makes the map build itself anew again and again.
+    if (this.#heardAt.size > MAX_HEARD / 2) this.#heardAt.delete(node);
     this.#heardAt.set(node, address);
     if (this.#heardAt.size <= MAX_HEARD) return;
     for (const oldest of this.#heardAt.keys()) {

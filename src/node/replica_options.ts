@@ -24,8 +24,11 @@ const MAX_APPEND_BYTES = 1024 * 1024;
  * snapshot.
  */
 const KEPT_LOG_BYTES = 8 * 1024 * 1024;
-/** How much of the log stays in memory. Followers that lack older entries get them from the disk. */
-const LOADED_LOG_BYTES = 2 * 1024 * 1024;
+/**
+ * How much of the applied log stays in memory. Followers that lack older entries get them from the disk. With 2 MiB,
+ * entries lived long enough to count as old, and V8 searched the whole heap twice a second to free them.
+ */
+const LOADED_LOG_BYTES = 256 * 1024;
 const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 const MAX_INFLIGHT_APPENDS = 32;
 const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;

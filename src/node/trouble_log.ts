@@ -26,19 +26,25 @@ export class TroubleLog {
 
   /** Logs `line`, or counts it. Troubles of the same `kind` count together. */
   say(kind: string, line: string, details: LogDetails = { level: "warn", fields: { trouble: kind } }): void {
+    this.logFor(kind)?.(line, details);
+  }
+
+  /** Counts a trouble. Returns where to log it, if it is to be logged: in a flood nobody has to make the lines. */
+  logFor(kind: string): Log | undefined {
     const nowMs = this.#now();
     const seen = this.#seen.get(kind);
     if (seen !== undefined && nowMs - seen.saidMs < this.#intervalMs) {
       seen.unsaid++;
-      return;
+      return undefined;
     }
     const unsaid = seen?.unsaid ?? 0;
-    this.#log(unsaid > 0 ? `${line} (and ${unsaid} more like it before)` : line, details);
     this.#seen.delete(kind);
     this.#seen.set(kind, { saidMs: nowMs, unsaid: 0 });
     for (const oldest of this.#seen.keys()) {
       if (this.#seen.size <= MAX_KINDS) break;
       this.#seen.delete(oldest);
     }
+    return (line, details) =>
+      this.#log(unsaid > 0 ? `${line} (and ${unsaid} more like it before)` : line, details);
   }
 }

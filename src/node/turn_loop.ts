@@ -29,6 +29,8 @@ export class TurnLoop {
   #replica: LoopedReplica | undefined;
   /** The number of the present turn, or of the last one. */
   #turnNumber: number;
+  /** The time of day when it began. */
+  wallMs = 0;
   #isFlushDue = false;
   /** Cancels the next slice of work that is not urgent; undefined if none waits. */
   #cancelWork: (() => void) | undefined;
@@ -82,23 +84,28 @@ export class TurnLoop {
     const { platform, luids, watch } = this.#options;
     this.#turnNumber = luids.nextNumber("turn");
     this.#isFlushDue = true;
-    watch.begin(what);
-    replica.advance(platform.now(), platform.steadyNow(), platform.wallNow());
-    platform.soon(() => this.#flush(replica));
+    const nowMs = platform.now();
+    this.wallMs = platform.wallNow();
+    watch.begin(what, nowMs);
+    replica.advance(nowMs, platform.steadyNow(), this.wallMs);
+    platform.soon(this.#flush);
   }
 
-  #flush(replica: LoopedReplica): void {
+  readonly #flush = (): void => {
+    const replica = this.#replica;
     this.#isFlushDue = false;
-    if (this.#hasEnded) return;
+    if (this.#hasEnded || replica === undefined) return;
     try {
       replica.flush();
       this.#alarm.setBy(replica.nextWakeMs());
       this.#scheduleWork(replica);
-      this.#options.watch.end(() => this.turn);
+      this.#options.watch.end(this.#nameTurn);
     } catch (error) {
       this.#options.fail(error);
     }
-  }
+  };
+
+  readonly #nameTurn = (): string => this.turn;
 
   /** Work that is not urgent gets at most half of the time, and always comes after what has arrived. */
   #scheduleWork(replica: LoopedReplica): void {

@@ -29,8 +29,8 @@ export class TurnWatch {
   }
 
   /** A turn begins; `what` is its first input. */
-  begin(what: string): void {
-    this.#beganMs = this.#now();
+  begin(what: string, nowMs = this.#now()): void {
+    this.#beganMs = nowMs;
     this.#first = what;
     this.#count = 0;
   }
@@ -44,10 +44,16 @@ export class TurnWatch {
     return this.#now() - this.#beganMs > LONG_MS;
   }
 
-  /** The turn is over. `luid` is called only if the log shows the turn: there are thousands of turns a second. */
+  /** The turn is over. `luid` is called only if the turn was long: there are thousands of turns a second. */
   end(luid: () => string): void {
-    const what = () => this.#first + (this.#count > 1 ? ` and ${this.#count - 1} more` : "");
-    this.#judge(this.#now() - this.#beganMs, luid, what, TOLD_MS);
+    const tookMs = this.#now() - this.#beganMs;
+    if (tookMs <= LONG_MS) return;
+    this.#noteLong(
+      tookMs,
+      luid(),
+      this.#first + (this.#count > 1 ? ` and ${this.#count - 1} more` : ""),
+      TOLD_MS,
+    );
   }
 
   /**
@@ -59,17 +65,17 @@ export class TurnWatch {
     try {
       return step();
     } finally {
-      this.#judge(this.#now() - beganMs, () => who, () => what, toldMs);
+      const tookMs = this.#now() - beganMs;
+      if (tookMs > LONG_MS) this.#noteLong(tookMs, who, what, toldMs);
     }
   }
 
-  #judge(tookMs: number, who: () => string, what: () => string, toldMs: number): void {
-    if (tookMs <= LONG_MS) return;
+  #noteLong(tookMs: number, who: string, what: string, toldMs: number): void {
     this.longCount++;
     if (tookMs <= toldMs) return;
     this.#trouble.say(
       "long turn",
-      `${who()} held up everything else for ${Math.round(tookMs)} ms, with ${what()}; ` +
+      `${who} held up everything else for ${Math.round(tookMs)} ms, with ${what}; ` +
         `${this.longCount} turns took more than ${LONG_MS} ms since the start`,
     );
   }

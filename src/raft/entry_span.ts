@@ -16,6 +16,6 @@ export function lastIndexOf({ index, count }: Pick<Entry, "index" | "count">): n
 
 /** The index at which a log ends that has these entries after `base`. */
 export function lastIndexAfter(base: Pick<LogPosition, "index">, entries: readonly Entry[]): number {
-  const last = entries[entries.length - 1];
+  const last = entries.at(-1);
   return last === undefined ? base.index : lastIndexOf(last);
 }

@@ -30,7 +30,7 @@ export class RaftLog {
     this.#base = base;
     this.#entries = new EntryList(entries);
     this.#lastIndex = lastIndexAfter(base, entries);
-    this.#lastTerm = entries[entries.length - 1]?.term ?? base.term;
+    this.#lastTerm = entries.at(-1)?.term ?? base.term;
     this.#lastTermFrom = this.#lastIndex;
     this.#durableIndex = this.#lastIndex;
   }

@@ -158,9 +158,12 @@ export class Outbox {
     }
     this.#promised = waiting;
     let durableIndex = 0;
-    while ((this.#writing[0]?.sequence ?? Infinity) <= this.#durable) {
-      durableIndex = this.#writing.shift()?.upTo ?? 0;
+    const writing: Writing[] = [];
+    for (const write of this.#writing) {
+      if (write.sequence <= this.#durable) durableIndex = write.upTo;
+      else writing.push(write);
     }
+    this.#writing = writing;
     return { messages, durableIndex };
   }
 
@@ -209,7 +212,7 @@ export class Outbox {
       ? { sequence, hardState, entries, commitIndex: committed }
       : { sequence, hardState, entries };
     this.#recordedCommit = Math.max(this.#recordedCommit, committed);
-    const last = this.#entries[this.#entries.length - 1];
+    const last = this.#entries.at(-1);
     if (last !== undefined) this.#writing.push({ sequence, upTo: lastIndexOf(last) });
     if (this.#hardState !== undefined) this.#hardStateSequence = sequence;
     this.#hardState = undefined;

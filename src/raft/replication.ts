@@ -18,7 +18,7 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { takeStamp } from "./time_stamps.ts";
 import { appendNoop, becomeFollower, noteLeader } from "./transitions.ts";
-import type { Entry, NodeId, Proposal, RaftEvent } from "./types.ts";
+import type { Entry, NodeId, PeerMessage, Proposal, RaftEvent } from "./types.ts";
 
 /** For how many election timeouts a leader must contradict a committed entry until it is certain that it means it. */
 const CONTRADICTED_TIMEOUTS = 10;
@@ -228,7 +228,7 @@ function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]):
     const ownTerm = state.log.termAt(entry.index);
     return ownTerm === undefined || state.rules.conflicts(ownTerm, entry.term);
   });
-  const first = entries[firstNew];
+  const first = firstNew < 0 ? undefined : entries[firstNew]; // to look for place -1 is very slow
   if (first === undefined) return true;
   if (state.log.beginningOf(first.index) !== first.index) {
     tellIgnored(state, from, "AppendEntriesRequest", `would part the batch that has entry ${first.index}`);
@@ -310,10 +310,10 @@ function advanceCommit(state: ServerState, index: number): void {
   state.outbox.tell({ kind: "committed", upTo });
 }
 
-function tellIgnored(
+export function tellIgnored(
   state: ServerState,
   from: NodeId,
-  type: "AppendEntriesRequest" | "AppendEntriesResponse",
+  type: PeerMessage["type"],
   reason: string,
 ): void {
   state.outbox.tell({ kind: "ignored", from, type, reason });

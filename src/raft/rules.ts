@@ -144,7 +144,7 @@ export const RAFT_RULES: Rules = {
   },
 
   /** The largest index that a quorum has: the quorum-th largest of all (section 5.3, Figure 2). */
-  quorumIndex: (matchIndexes, quorum) => [...matchIndexes].sort((a, b) => b - a)[quorum - 1] ?? 0,
+  quorumIndex: reachedBy,
 
   /** Only entries of the leader's own term are committed by counting replicas (section 5.4.2, Figure 8). */
   mayCommit: (entryTerm, currentTerm) => entryTerm === currentTerm,
@@ -168,7 +168,7 @@ export const RAFT_RULES: Rules = {
   currentSince: (askedMs) => askedMs,
 
   /** The time is what the clocks of a quorum have reached: a single wrong clock moves nothing (`time_stamps.ts`). */
-  reachedTime: (times, quorum) => [...times].sort((a, b) => b - a)[quorum - 1] ?? 0,
+  reachedTime: reachedBy,
 
   /** A stamp does not count time again that the stamp before it has counted. */
   countsTimeFrom: (toldMs) => toldMs,
@@ -239,3 +239,14 @@ export const RAFT_RULES: Rules = {
   /** A log that has the snapshot's last entry keeps what follows it; any other is discarded (Figure 13, 6 and 7). */
   keepsLog: (ownTerm, lastIncludedTerm) => ownTerm === lastIncludedTerm,
 };
+
+/** The greatest number that `quorum` of these have reached. They are so few that counting is faster than sorting. */
+function reachedBy(numbers: readonly number[], quorum: number): number {
+  let reached = numbers.length < quorum ? 0 : -Infinity;
+  for (const number of numbers) {
+    let count = 0;
+    for (const other of numbers) if (other >= number) count++;
+    if (count >= quorum && number > reached) reached = number;
+  }
+  return reached;
+}

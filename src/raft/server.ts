@@ -51,6 +51,7 @@ import {
   handleLogTime,
   handlePropose,
   maybeCommit,
+  tellIgnored,
 } from "./replication.ts";
 import {
   flushSnapshots,
@@ -182,7 +183,7 @@ export class RaftServer {
     // reads.
     const upTo = Math.min(state.commitIndex, state.handedToApply + MAX_COMMITTED);
     const committed = state.log.slice(state.handedToApply, upTo);
-    const last = committed[committed.length - 1];
+    const last = committed.at(-1);
     if (last !== undefined) state.handedToApply = lastIndexOf(last);
     return state.outbox.take(committed, state.commitIndex, state.isCommitDue());
   }
@@ -341,29 +342,30 @@ export class RaftServer {
 
   #stepMessage(from: NodeId, { life, wallMs, level }: Speaker, message: PeerMessage): void {
     const state = this.#state;
-    const ignore = (reason: string) =>
-      state.outbox.tell({ kind: "ignored", from, type: message.type, reason });
+    const { type } = message;
     const { rules, currentTerm, log } = state;
     const own = { rules, currentTerm, lastLogIndex: log.lastIndex };
     const malformation = malformationOf(state.options, from, message) ?? absurdityOf(own, message);
-    if (malformation !== undefined) return ignore(malformation);
+    if (malformation !== undefined) return tellIgnored(state, from, type, malformation);
     if (wallMs !== undefined) state.clocks.noteWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#noteDisbelief(from, message.term);
-    switch (message.type) {
+    switch (type) {
       case "RejoinRequest":
         return handleRejoinRequest(state, from, message);
       case "RejoinResponse":
         return handleRejoinResponse(state, from, life, message);
       case "LifeNotice":
-        return isKnown(state, from) ? handleLifeNotice(state, from, message) : ignore("it is no member");
+        return isKnown(state, from)
+          ? handleLifeNotice(state, from, message)
+          : tellIgnored(state, from, type, "it is no member");
       default:
         break;
     }
     maybeDoubtVouching(state, message);
-    if (state.role.name === "rejoining") return handleWhileRejoining(state, from, message.type);
+    if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
-    if (strange !== undefined) return ignore(strange);
+    if (strange !== undefined) return tellIgnored(state, from, type, strange);
     this.#gateTerm(from, message);
     this.#dispatch(from, message);
   }
@@ -427,8 +429,9 @@ export class RaftServer {
 }
 
 function addressOf(state: ServerState, node: NodeId): MemberAddress | undefined {
+  if (state.role.name !== "rejoining") return state.configurations.addressOf(node);
   // A server that has forgotten things believes what it is told now.
-  const told = state.role.name === "rejoining" ? configurationsInPlay(state.role).toReversed() : [];
+  const told = configurationsInPlay(state.role).toReversed();
   const members = told.map((one) => memberOf(one, node));
   return members.find((member) => member !== undefined) ?? state.configurations.addressOf(node);
 }

@@ -4,8 +4,10 @@
  *
  * @module
  */
-import { BatchWriter, ByteArena, type ByteWriter, type ClientRequest } from "../../packraft/mod.ts";
+import { BatchWriter, ByteArena, pairBytesOf, requestCountOf } from "../../packraft/mod.ts";
+import { type OwnRequests, writeSession } from "../machine/mod.ts";
 import type { Proposal, RaftServer } from "../raft/mod.ts";
+import type { Write } from "./asked.ts";
 import { Writes } from "./waiting_writes.ts";
 
 /** So many bytes need not wait for company. An entry holds no more of them, unless it is a single command. */
@@ -51,18 +53,21 @@ export class ProposalQueue<Asker> {
     if (this.#writes.askers.length > 0) yield this.#writes;
   }
 
-  /** Begins a command of about so many bytes: it is to be written behind what the writer holds, and then added. */
-  begin(bytes: number): ByteWriter {
-    const isFull = this.#writes.askers.length === MAX_COMMANDS;
-    if (isFull || this.#batch.length + bytes > FULL_BATCH_BYTES) this.#closeBatch();
-    return this.#batch.begin();
-  }
-
-  /** Adds the command that was begun. */
-  add(asker: Asker, type: ClientRequest["type"]): void {
-    this.#bytes += this.#batch.end();
-    this.#length++;
-    this.#writes.add(asker, type);
+  /** Adds the commands of a request. They go into one entry, so that all are committed, or none. */
+  add(asker: Asker, request: Write, own: OwnRequests | undefined): void {
+    const count = requestCountOf(request);
+    const batch = this.#batch;
+    const isFull = this.#writes.commandCount + count > MAX_COMMANDS;
+    if (isFull || batch.length + bytesOf(request) > FULL_BATCH_BYTES) this.#closeBatch();
+    for (let place = 0; place < count; place++) {
+      const writer = batch.begin();
+      writeSession(writer, request, place);
+      if (request.type === "SubmitRequest") writer.raw(request.command);
+      else own?.writeCommand(writer, request, place);
+      this.#bytes += batch.end();
+    }
+    this.#length += count;
+    this.#writes.add(asker, request.type, count);
   }
 
   /** Hands over what has come since the last time, if there is room for another batch. */
@@ -113,5 +118,19 @@ export class ProposalQueue<Asker> {
     if (!this.#raft.isLeader || this.#bytes >= FULL_BATCH_BYTES) return true;
     while ((this.#batchEnds[0] ?? Infinity) <= this.#raft.commitIndex) this.#batchEnds.shift();
     return this.#batchEnds.length < this.#maxUncommittedBatches;
+  }
+}
+
+/** About how long the commands of a request are. */
+function bytesOf(request: Write): number {
+  switch (request.type) {
+    case "PutRequest":
+      return request.key.length + request.value.length;
+    case "PutManyRequest":
+      return pairBytesOf(request);
+    case "DeleteRequest":
+      return request.key.length;
+    case "SubmitRequest":
+      return request.command.length;
   }
 }

@@ -4,8 +4,9 @@
  *
  * @module
  */
+import { Fifo } from "../../packraft/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
-import type { Read } from "../machine/mod.ts";
+import { PREPARED_AT_ONCE, type Read } from "../machine/mod.ts";
 
 /** Who has asked, and for what: the same places belong together. */
 export interface Reads<Asker> {
@@ -20,6 +21,8 @@ export class ReadQueue<Asker> {
   #forLeader: Reads<Asker> = { askers: [], reads: [] };
   #forAny: Reads<Asker> = { askers: [], reads: [] };
   readonly #asked = new Map<number, Reads<Asker>>();
+  /** Those that may be answered, in runs that are prepared together. A later state is as right for them as the present one. */
+  readonly #readable = new Fifo<Reads<Asker>>();
   #size = 0;
 
   constructor(raft: RaftServer, nextToken: () => number) {
@@ -33,6 +36,7 @@ export class ReadQueue<Asker> {
 
   /** Those that have no answer yet. */
   *[Symbol.iterator](): Generator<Reads<Asker>> {
+    yield* this.#readable;
     yield* this.#asked.values();
     yield this.#forLeader;
     yield this.#forAny;
@@ -66,9 +70,33 @@ export class ReadQueue<Asker> {
     return reads;
   }
 
+  /** The reads of this question may be answered. Returns whether it was one for reads. */
+  noteReadable(token: number): boolean {
+    const all = this.#asked.get(token);
+    if (all === undefined) return false;
+    this.#asked.delete(token);
+    for (let start = 0; start < all.reads.length; start += PREPARED_AT_ONCE) {
+      const end = start + PREPARED_AT_ONCE;
+      this.#readable.push({ askers: all.askers.slice(start, end), reads: all.reads.slice(start, end) });
+    }
+    return true;
+  }
+
+  get hasReadable(): boolean {
+    return this.#readable.length > 0;
+  }
+
+  /** The next few that may be answered. */
+  takeReadable(): Reads<Asker> | undefined {
+    const run = this.#readable.shift();
+    this.#size -= run?.reads.length ?? 0;
+    return run;
+  }
+
   /** Forgets all. */
   clear(): void {
     this.#asked.clear();
+    this.#readable.clear();
     this.#forLeader = { askers: [], reads: [] };
     this.#forAny = { askers: [], reads: [] };
     this.#size = 0;

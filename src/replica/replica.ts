@@ -158,6 +158,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** When {@linkcode Replica.advance} is wanted next. */
   nextWakeMs(): number {
+    if (this.#requests.hasReadable) return this.#clockMs;
     const dueMs = Math.min(this.#batches.retryMs, this.#timePassing.dueMs(this.#nowMs));
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
@@ -257,16 +258,20 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   flush(): void {
     this.#maybeLetAnotherLead();
-    this.#requests.propose();
+    this.#requests.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
     const upTo = this.#store.lastApplied + MAX_APPLIED_PER_FLUSH;
-    // Once all is applied, by entries or by a snapshot, whoever waited for that is answered now: nobody asks for another call.
-    const isLong = () => this.#store.lastApplied >= upTo || (this.#output.isTurnLong?.() ?? false);
-    const isAllApplied = () => this.#store.lastApplied >= this.#raft.commitIndex;
-    while (this.#perform() && (!isLong() || isAllApplied()));
+    while (this.#perform() && this.#mayGoOn(upTo));
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = this.nextWakeMs();
+  }
+
+  /** Once all is applied, by entries or by a snapshot, whoever waited for that is answered now: nobody asks for another flush. */
+  #mayGoOn(upTo: number): boolean {
+    const { lastApplied } = this.#store;
+    return lastApplied >= this.#raft.commitIndex ||
+      (lastApplied < upTo && this.#output.isTurnLong?.() !== true);
   }
 
   /** A leader without room is of little use. */
@@ -285,15 +290,15 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   #perform(): boolean {
     const first = this.#begin();
-    const { isLeader } = this.#raft;
-    if (isLeader) {
-      this.#finish(first);
+    const unfinished: Ready[] = [];
+    let hasApplied = false;
+    if (this.#raft.isLeader) {
+      hasApplied = this.#finish(first);
       this.#output.answered?.();
-    }
-    const readies = [first];
-    while (this.#write()) readies.push(this.#begin());
-    for (const ready of isLeader ? readies.slice(1) : readies) this.#finish(ready);
-    return readies.some(({ committed, chunksToStore }) => committed.length > 0 || chunksToStore.length > 0);
+    } else unfinished.push(first);
+    while (this.#write()) unfinished.push(this.#begin());
+    for (const ready of unfinished) hasApplied = this.#finish(ready) || hasApplied;
+    return hasApplied;
   }
 
   /** Sends what may be sent, and puts what is to be durable behind what is. */
@@ -308,8 +313,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return ready;
   }
 
-  /** Applies what is committed, answers, and all else that nobody waits for at a disk. */
-  #finish(ready: Ready): void {
+  /** Applies what is committed, answers, and all else that nobody waits for at a disk. Returns whether the state went on. */
+  #finish(ready: Ready): boolean {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted, this.#nowMs);
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
@@ -318,6 +323,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#sendChunks(ready);
     for (const chunk of ready.chunksToStore) this.#storeChunk(chunk);
     for (const event of ready.events) this.#tell(event);
+    return ready.committed.length > 0 || ready.chunksToStore.length > 0;
   }
 
   /** Before anything is sent or answered: what this node holds is not to be seen by anyone. */

@@ -10,14 +10,7 @@ import {
   type ClientResponseOf,
   type Entry,
 } from "../../packraft/mod.ts";
-import {
-  type OwnRequests,
-  PREPARED_AT_ONCE,
-  type Read,
-  type ReplicatedState,
-  type WriteResult,
-  writeSession,
-} from "../machine/mod.ts";
+import { type OwnRequests, type Read, type ReplicatedState, type WriteResult } from "../machine/mod.ts";
 import type { Accepted, MemberChange, RaftEvent, RaftServer, Refused, Transferred } from "../raft/mod.ts";
 import {
   type Asked,
@@ -46,6 +39,7 @@ import {
   noSpace,
   notLeader,
   refusalOf,
+  refusalOfPuts,
   refusedWrite,
   rejoining,
   seenAt,
@@ -53,7 +47,10 @@ import {
   statusOf,
   unknownToMachine,
 } from "./responses.ts";
-import { LoggedWrites, type WaitingRequest, type Writes } from "./waiting_writes.ts";
+import { type AppliedWrite, LoggedWrites, type WaitingRequest } from "./waiting_writes.ts";
+
+/** Each may bring 4 KiB. Thousands that had waited for the same round took up to 170 ms, and 30 MB at once. */
+const MAX_READS_PER_FLUSH = 1_024;
 
 export interface RequestsOptions<Asker> {
   readonly raft: RaftServer;
@@ -84,6 +81,7 @@ export class Requests<Asker> {
   /** Why this node has its role, and since when. */
   #roleReason = "it has just started";
   #roleSinceMs: number;
+  #readsLeft = MAX_READS_PER_FLUSH;
   #nextToken = 1;
   #isStopping = false;
 
@@ -127,6 +125,7 @@ export class Requests<Asker> {
       case "UnsubscribeRequest":
         return this.#answer(asker, { type: "UnsubscribeResponse" }); // who has subscriptions takes it himself
       case "PutRequest":
+      case "PutManyRequest":
       case "DeleteRequest":
       case "SubmitRequest":
         return this.#takeWrite(asker, request);
@@ -204,10 +203,17 @@ export class Requests<Asker> {
     this.#proposals.clear();
   }
 
-  /** Proposes what has come since the last time, together, unless it has to wait for company; and asks for reads. */
-  propose(): void {
+  /** Proposes what has come since the last time, together, unless it has to wait for company; and goes on with reads. */
+  beginFlush(): void {
     this.#proposals.propose();
     this.#reads.ask();
+    this.#readsLeft = MAX_READS_PER_FLUSH;
+    this.#answerReads();
+  }
+
+  /** Whether reads wait for nothing but the next flush. */
+  get hasReadable(): boolean {
+    return this.#reads.hasReadable;
   }
 
   // ------------------------------------------------------------------------------- what became of them
@@ -223,10 +229,8 @@ export class Requests<Asker> {
   }
 
   applied(entry: Entry, index: number, result: WriteResult | undefined): void {
-    const waiting = this.#writes.take(index);
-    if (waiting === undefined) return;
-    const asker = waiting.askers[index - waiting.index];
-    if (asker !== undefined) this.#answer(asker, this.#outcomeOf(entry, index, waiting, result));
+    const write = this.#writes.take(index, result?.kind === "done" ? result.index : 0);
+    if (write !== undefined) this.#answer(write.asker, this.#outcomeOf(entry, write, result));
   }
 
   refused(refused: Refused): void {
@@ -249,17 +253,7 @@ export class Requests<Asker> {
   }
 
   readable(token: number): void {
-    const reads = this.#reads.take(token);
-    if (reads !== undefined) {
-      for (const [place, read] of reads.reads.entries()) {
-        if (place % PREPARED_AT_ONCE === 0) {
-          this.#store.ownRequests?.prepare?.(reads.reads.slice(place, place + PREPARED_AT_ONCE));
-        }
-        const asker = reads.askers[place];
-        if (asker !== undefined) this.#answerFromHere(asker, read, isCurrent);
-      }
-      return;
-    }
+    if (this.#reads.noteReadable(token)) return this.#answerReads();
     const asked = this.#forget(token);
     if (asked?.type === "MembersRequest") this.#answer(asked.asker, this.#members());
   }
@@ -295,12 +289,14 @@ export class Requests<Asker> {
     }
     // This refuses sequence 0 too. Otherwise what is left of the session would decide whether the write is applied.
     if (request.answeredUpTo >= request.sequence) return this.#answer(asker, badSession(request));
+    const refusal = request.type === "PutManyRequest" ? refusalOfPuts(request) : undefined;
+    if (refusal !== undefined) return this.#answer(asker, refusal);
     const neededVersion = request.type === "SubmitRequest" ? this.#missingLevel(request.command) : undefined;
     if (neededVersion !== undefined) return this.#answer(asker, needsHigherLevel(neededVersion));
     if (this.#options.isDiskFull() && this.#raft.view().role === "leader") {
       return this.#answer(asker, noSpace());
     }
-    if (this.#mayAsk(asker)) this.#propose(asker, request);
+    if (this.#mayAsk(asker)) this.#proposals.add(asker, request, this.#store.ownRequests);
   }
 
   /** The version that every member has to have before this command can be in the log, if that is not so. */
@@ -332,20 +328,6 @@ export class Requests<Asker> {
     return !this.#isStopping && !isBusy;
   }
 
-  #propose(asker: Asker, request: Write): void {
-    if (request.type === "SubmitRequest") {
-      const writer = this.#proposals.begin(request.command.length);
-      writeSession(writer, request);
-      writer.raw(request.command);
-    } else {
-      const valueBytes = request.type === "PutRequest" ? request.value.length : 0;
-      const writer = this.#proposals.begin(request.key.length + valueBytes);
-      writeSession(writer, request);
-      this.#own.writeCommand(writer, request);
-    }
-    this.#proposals.add(asker, request.type);
-  }
-
   #ask(asker: Asker, request: ForServer): void {
     if (!this.#mayAsk(asker)) return;
     const token = this.#nextToken++;
@@ -360,6 +342,16 @@ export class Requests<Asker> {
       case "TransferRequest":
         this.#raft.step({ kind: "transfer", token, to: request.to });
         break;
+    }
+  }
+
+  #answerReads(): void {
+    while (this.#readsLeft > 0) {
+      const run = this.#reads.takeReadable();
+      if (run === undefined) return;
+      this.#readsLeft -= run.reads.length;
+      this.#store.ownRequests?.prepare?.(run.reads);
+      run.reads.forEach((read, place) => this.#answerFromHere(run.askers[place] as Asker, read, isCurrent));
     }
   }
 
@@ -406,14 +398,13 @@ export class Requests<Asker> {
    */
   #outcomeOf(
     entry: Entry,
-    index: number,
-    { index: first, term, types }: Writes<Asker>,
+    { type, term, doneAt }: AppliedWrite<Asker>,
     result: WriteResult | undefined,
   ): ClientResponse {
-    const type = types[index - first];
     if (term !== entry.term) return leadershipLost();
     if (entry.kind === "configuration") return this.#members();
     if (result === undefined) return leadershipLost();
+    if (type === "PutManyRequest") return { type: "PutManyResponse", indexes: doneAt };
     if (result.kind !== "done") return refusedWrite(result);
     return type === "PutRequest" || type === "DeleteRequest"
       ? this.#own.responseTo(type, result.index, result.result)

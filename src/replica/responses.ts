@@ -8,6 +8,9 @@ import {
   type ClientResponseOf,
   MAX_ANSWER_BYTES,
   MAX_ERROR_TEXT_BYTES,
+  MAX_PUT_BYTES_AT_ONCE,
+  pairBytesOf,
+  type PutManyRequest,
 } from "../../packraft/mod.ts";
 import { inPages, PAUSE, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
@@ -154,6 +157,19 @@ export function badSession(
     ? "sequence is 0; count the writes of a client from 1"
     : `answeredUpTo is ${answeredUpTo} in the write with sequence ${sequence}; it must be below that`;
   return error("badRequest", "notDone", 0, message);
+}
+
+/** The refusal of puts that cannot go into one entry together; undefined if they can. */
+export function refusalOfPuts(request: PutManyRequest): ClientResponse | undefined {
+  const { sequence, pairs: { length } } = request;
+  const bad = (message: string) => error("badRequest", "notDone", 0, message);
+  if (length === 0) return bad("pairs is empty; give at least one");
+  if (sequence > Number.MAX_SAFE_INTEGER - (length - 1)) {
+    return bad(`sequence is ${sequence}, and ${length} puts would count past 2^53-1; take a new client id`);
+  }
+  const bytes = pairBytesOf(request);
+  if (bytes <= MAX_PUT_BYTES_AT_ONCE) return undefined;
+  return bad(`pairs have ${bytes} B; give at most ${MAX_PUT_BYTES_AT_ONCE}, and send longer ones singly`);
 }
 
 export function busy(limit: number): ClientResponse {

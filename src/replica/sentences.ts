@@ -31,7 +31,7 @@ export function sentenceOfPeerMessage(message: PeerMessage): string {
         } (I am in term ${term})`;
     case "AppendEntriesRequest": {
       const { entries, prevLogIndex, prevLogTerm, leaderCommit } = message;
-      const last = entries[entries.length - 1];
+      const last = entries.at(-1);
       const what = last === undefined
         ? "I still lead"
         : lastIndexOf(last) === prevLogIndex + 1
@@ -131,9 +131,19 @@ export function sentenceOfRequest(request: ClientRequest): string {
       return `get all pairs${MODES[request.mode]}`;
     case "PutRequest":
       return `put ${shown(request.key)} = ${shown(request.value)} (write ${request.sequence} of this client)`;
+    case "PutManyRequest": {
+      const pairs = request.pairs.map(({ key, value }) => `${shown(key)} = ${shown(value)}`);
+      return `put ${firstOf(pairs)} (from write ${request.sequence} of this client on)`;
+    }
     case "DeleteRequest":
       return `delete ${shown(request.key)} (write ${request.sequence} of this client)`;
   }
+}
+
+/** The first few of what may be hundreds. */
+function firstOf(items: readonly string[]): string {
+  const first = items.slice(0, 3);
+  return first.join(", ") + (items.length > first.length ? ` and ${items.length - first.length} more` : "");
 }
 
 /** What a node answers. */
@@ -152,6 +162,10 @@ export function sentenceOfResponse(response: ClientResponse): string {
       return `${response.pairs.length} pairs${response.more ? ", more to come" : ""}`;
     case "PutResponse":
       return `written at entry ${response.index}`;
+    case "PutManyResponse":
+      return `written at entries ${
+        firstOf(response.indexes.map((index) => index === 0 ? "(none)" : `${index}`))
+      }`;
     case "DeleteResponse":
       return response.found ? `deleted at entry ${response.index}` : "no such key to delete";
     case "MembersResponse":
@@ -308,7 +322,7 @@ function whyRejoining(memory: Memory): string {
 
 /** "node 2", "nodes 2 and 3". */
 function nodeList(nodes: readonly number[]): string {
-  const last = nodes[nodes.length - 1];
+  const last = nodes.at(-1);
   if (last === undefined) return "nobody";
   const rest = nodes.slice(0, -1);
   return rest.length === 0 ? `node ${last}` : `nodes ${rest.join(", ")} and ${last}`;

@@ -34,7 +34,10 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
 /** What a replica wants done. Called from within its own methods: implementations must not call back into it. */
 export interface ReplicaOutput<Asker> {
   send(to: NodeId, message: PeerMessage): void;
-  /** The answer to whoever asked: an array with one response, or the pages of a long answer, to be taken as wanted. */
+  /**
+   * The answer to whoever asked: an array with one response, or the pages of a long answer, to be taken as wanted. Encode or
+   * copy each response at once: the next write may change its bytes.
+   */
   answer(asker: Asker, responses: Iterable<ClientResponse>): void;
   /**
    * Whoever has asked to be told what happens is told by taking it from `news`, until one of both ends it. Where that cannot

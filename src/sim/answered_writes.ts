@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { ClientResponse } from "../../packraft/mod.ts";
 
 export interface AnsweredWrite {
   /** The entry of the write. */
@@ -29,4 +30,10 @@ export class AnsweredWrites {
     const last = this.#newest.findLast(({ atMs }) => atMs < beforeMs);
     return last !== undefined && last.index > appliedIndex ? last : undefined;
   }
+}
+
+/** The indexes at which an answer says that puts or a delete were done; 0 for one that was not. */
+export function writtenAt(response: ClientResponse): readonly number[] {
+  if (response.type === "PutManyResponse") return response.indexes;
+  return response.type === "PutResponse" || response.type === "DeleteResponse" ? [response.index] : [];
 }

@@ -274,13 +274,15 @@ export class Checker {
     node: NodeId,
     index: number,
     write: { readonly clientId: Uint8Array; readonly sequence: number },
+    place = 0,
   ): void {
+    const sequence = write.sequence + place;
     const entry = this.appliedAt(index);
     const command = entry === undefined || entry.kind !== "command" ? undefined : new LoggedCommand(entry);
-    if (command?.sequence === write.sequence && isSameBytes(command.clientId, write.clientId)) return;
+    if (command?.sequence === sequence && isSameBytes(command.clientId, write.clientId)) return;
     throw new Violation(
       "acknowledged-is-committed",
-      `node ${node} says that write ${write.sequence} of a client is done at entry ${index}, which is not that write`,
+      `node ${node} says that write ${sequence} of a client is done at entry ${index}, which is not that write`,
     );
   }
 

@@ -76,7 +76,7 @@ function rowsOf(lines: readonly { readonly atMs: number; readonly text: string }
   const rows: Row[] = [];
   for (const { atMs, text } of lines) {
     const cells = cellsOf(text);
-    const last = rows[rows.length - 1];
+    const last = rows.at(-1);
     const isSameMoment = last !== undefined && Math.floor(last.atMs) === Math.floor(atMs);
     if (isSameMoment && cells !== undefined && typeof last.cells !== "string") {
       const { cells: others } = last;

@@ -19,7 +19,7 @@ export class CommittedMembers {
   }
 
   get newest(): Configuration {
-    const newest = this.#committed[this.#committed.length - 1];
+    const newest = this.#committed.at(-1);
     if (newest === undefined) throw new Error("there is always a configuration");
     return newest;
   }

@@ -7,6 +7,7 @@ import {
   type ClientRequest,
   type ClientResponse,
   encodePacket,
+  MAX_PORT,
   type Packet,
   PacketReader,
 } from "../../packraft/mod.ts";
@@ -24,8 +25,7 @@ export class Questions {
   readonly #streams: Streams;
   readonly #clients = new Map<number, Process>();
   /** One for each client and port. */
-  readonly #conversations = new Map<string, Conversation>();
-  #count = 0;
+  readonly #conversations = new Map<number, Conversation>();
 
   constructor(streams: Streams, newProcess: (client: number) => Process) {
     this.#streams = streams;
@@ -40,15 +40,14 @@ export class Questions {
     answered: Answered,
     isOpen?: () => boolean,
   ): void {
-    const transactionId = `question-${++this.#count}`;
-    const frame = encodePacket({ family: "request", envelope: { transactionId }, message: request });
-    const name = isOpen === undefined ? `${client} ${port}` : transactionId;
-    let conversation = this.#conversations.get(name);
+    const name = client * (MAX_PORT + 1) + port;
+    let conversation = isOpen === undefined ? this.#conversations.get(name) : undefined;
     if (conversation === undefined) {
       conversation = new Conversation(this.#streams.openLoosely(this.#processOf(client), port), isOpen);
       if (isOpen === undefined) this.#conversations.set(name, conversation);
     }
-    conversation.ask(transactionId, answered);
+    const transactionId = conversation.ask(answered);
+    const frame = encodePacket({ family: "request", envelope: { transactionId }, message: request });
     this.#streams.writeLoosely(conversation.stream, port, frame, () => answered("refused"));
   }
 
@@ -62,7 +61,7 @@ export class Questions {
 /** What one client asks one node. */
 class Conversation {
   readonly stream: Stream;
-  readonly #answered = new Map<string, Answered>();
+  readonly #answered: Answered[] = [];
   readonly #buffer = new Uint8Array(BUFFER_BYTES);
   readonly #reader = new PacketReader({ families: ["response"], copiesPackets: true });
 
@@ -77,15 +76,16 @@ class Conversation {
     stream.read(this.#buffer);
   }
 
-  ask(transactionId: string, answered: Answered): void {
-    this.#answered.set(transactionId, answered);
+  /** Returns the transaction id for a new question. */
+  ask(answered: Answered): string {
+    return String(this.#answered.push(answered));
   }
 
   #take(byteCount: number): void {
     this.#reader.push(this.#buffer.subarray(0, byteCount));
     for (const { envelope, message } of packetsOf(this.#reader)) {
       if ("transactionId" in envelope) {
-        this.#answered.get(envelope.transactionId)?.(message as ClientResponse);
+        this.#answered[Number(envelope.transactionId) - 1]?.(message as ClientResponse);
       }
     }
     this.stream.read(this.#buffer);

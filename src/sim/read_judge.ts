@@ -6,7 +6,7 @@
 import type { ClientRequest, ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
 import type { Command } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { AnsweredWrites } from "./answered_writes.ts";
+import { AnsweredWrites, writtenAt } from "./answered_writes.ts";
 import { isSameBytes } from "./entry_book.ts";
 import { Violation } from "./violation.ts";
 
@@ -37,9 +37,8 @@ export class ReadJudge {
     response: ClientResponse,
     { askedMs, departMs }: { readonly askedMs: number; readonly departMs: number },
   ): void {
-    if (response.type === "PutResponse" || response.type === "DeleteResponse") {
-      this.answered.note(response.index, departMs);
-    } else if (response.type === "GetResponse" && request.type === "GetRequest" && request.mode === "stale") {
+    for (const index of writtenAt(response)) this.answered.note(index, departMs);
+    if (response.type === "GetResponse" && request.type === "GetRequest" && request.mode === "stale") {
       this.judge(node, request.key.toHex(), response, askedMs);
     }
   }

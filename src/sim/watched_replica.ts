@@ -173,6 +173,12 @@ function ownRequest(request: ReplicaRequest): ReplicaRequest {
     case "PutRequest":
     case "DeleteRequest":
       return { ...request, clientId: request.clientId.slice(), key: request.key.slice() };
+    case "PutManyRequest":
+      return {
+        ...request,
+        clientId: request.clientId.slice(),
+        pairs: request.pairs.map(({ key, value }) => ({ key: key.slice(), value: value.slice() })),
+      };
     case "GetRequest":
       return { ...request, key: request.key.slice() };
     default:

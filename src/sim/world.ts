@@ -14,6 +14,7 @@ import {
   sentenceOfResponse,
 } from "../replica/mod.ts";
 import { type Fault, sentenceOfFault } from "./actions.ts";
+import { writtenAt } from "./answered_writes.ts";
 import { addressAt, beginningOf } from "./beginnings.ts";
 import { Checker } from "./checker.ts";
 import { type ClientWorld, SimClient } from "./client.ts";
@@ -419,9 +420,9 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
         `node ${node} to ${client}: ${sentenceOfResponse(response)} (asked to ${sentenceOfRequest(request)})`,
       "client",
     );
-    if (response.type === "PutResponse" || response.type === "DeleteResponse") {
-      if (request.type === "PutRequest" || request.type === "DeleteRequest") {
-        this.checker.onAcknowledged(node, response.index, request);
+    if ("sequence" in request) {
+      for (const [place, index] of writtenAt(response).entries()) {
+        if (index > 0) this.checker.onAcknowledged(node, index, request, place);
       }
     }
     this.checker.reads.onAnswer(node, request, response, times);

@@ -41,7 +41,7 @@ export class LogContent {
   }
 
   get lastTerm(): number {
-    return this.entries[this.entries.length - 1]?.term ?? this.base.term;
+    return this.entries.at(-1)?.term ?? this.base.term;
   }
 
   /** The term of the entry at `index`, if that is known. */

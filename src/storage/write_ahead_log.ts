@@ -292,7 +292,7 @@ export class WriteAheadLog {
     });
     this.#crc = crc;
     this.#hardState = hardState ?? this.#hardState;
-    const last = entries[entries.length - 1];
+    const last = entries.at(-1);
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
   }
 

@@ -109,6 +109,11 @@ Deno.test("who is limited to places reaches all keys there, by every way, and no
   const ways = (key: string): ClientRequest[] => [
     { type: "GetRequest", key: bytes(key), mode: "leader" },
     { type: "PutRequest", ...SESSION, key: bytes(key), value: NONE },
+    {
+      type: "PutManyRequest",
+      ...SESSION,
+      pairs: ["shop/1", key, "shop/2"].map((one) => ({ key: bytes(one), value: NONE })),
+    },
     { type: "DeleteRequest", ...SESSION, key: bytes(key) },
     { type: "SubmitRequest", ...SESSION, command: Uint8Array.of(key.length, ...bytes(key), 0) },
     commandOf("delete", { key: bytes(key) }),

@@ -2,7 +2,7 @@
  * The load generator and the measured limits, against a server that answers at once.
  */
 import { assert, assertEquals } from "@std/assert";
-import { type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
+import { type ClientResponse, encodePacket, type Packet, PacketReader } from "../../packraft/mod.ts";
 import {
   benchKey,
   benchValue,
@@ -16,6 +16,7 @@ import {
   WORKS,
 } from "../../src/bench/mod.ts";
 import { permitted } from "../cli/capture.ts";
+import { putsOf, replyToAll } from "../client/fake_server.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
@@ -88,12 +89,15 @@ class FakeNode implements AsyncDisposable {
     }
   }
 
-  #answerTo(message: { readonly type: string; readonly key?: Uint8Array }): ClientResponse {
+  #answerTo(message: Packet["message"]): ClientResponse {
+    if (message.type === "PutManyRequest") {
+      return replyToAll(putsOf(message).map((put) => this.#answerTo(put)));
+    }
     // What a client says first on each connection is none of the requests that are counted.
     if (message.type === "HelloRequest") {
       return { type: "HelloResponse", node: 1, clusterId: "bench", clusterUid: "" };
     }
-    const key = new TextDecoder().decode(message.key);
+    const key = new TextDecoder().decode("key" in message ? message.key : undefined);
     if (++this.#requests % this.#refusesEach === 0) {
       return {
         type: "ErrorResponse",

@@ -234,7 +234,11 @@ netTest("put() matches answers that come in another order by their ids", async (
   });
   using client = clientOf([server]);
   await client.put("k", "v");
-  const results = await Promise.all(Array.from({ length: 20 }, () => client.put("k", "v")));
+  // With limits of their own, they do not travel together.
+  const results = await Promise.all(
+    Array.from({ length: 20 }, () => client.put("k", "v", { timeoutMs: 2_000 })),
+  );
+  assertEquals(server.groups, []);
   assertEquals(results.map(({ index }) => index), Array.from({ length: 20 }, (_, i) => i + 2));
   assertEquals(server.connectionCount, 1);
 });

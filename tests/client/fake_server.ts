@@ -27,6 +27,8 @@ export class FakeServer {
   readonly greetings: ClientRequestOf<"HelloRequest">[] = [];
   greet: Handler | undefined;
   handler: Handler;
+  readonly groups: ClientRequestOf<"PutManyRequest">[] = [];
+  handleGroup: ((request: ClientRequestOf<"PutManyRequest">) => Reply) | undefined;
   connectionCount = 0;
   readonly #listener: Deno.TcpListener;
   readonly #connections = new Set<Deno.TcpConn>();
@@ -86,8 +88,7 @@ export class FakeServer {
             }
             continue;
           }
-          this.requests.push(packet.message);
-          void this.#answer(connection, packet.envelope.transactionId, packet.message, this.handler);
+          void this.#answer(connection, packet.envelope.transactionId, packet.message, this.#handle);
         }
       }
     } catch {
@@ -97,6 +98,17 @@ export class FakeServer {
       closeQuietly(connection);
     }
   }
+
+  /** Puts that travel together are shown to the test one by one, unless it has a handler for them. */
+  readonly #handle: Handler = (request) => {
+    if (request.type !== "PutManyRequest") {
+      this.requests.push(request);
+      return this.handler(request, this);
+    }
+    this.groups.push(request);
+    if (this.handleGroup !== undefined) return this.handleGroup(request);
+    return Promise.all(putsOf(request).map((put) => this.#handle(put, this))).then(replyToAll);
+  };
 
   async #answer(
     connection: Deno.TcpConn,
@@ -119,6 +131,29 @@ export class FakeServer {
       // The client went away.
     }
   }
+}
+
+export function putsOf(
+  { pairs, sequence, ...session }: ClientRequestOf<"PutManyRequest">,
+): ClientRequestOf<"PutRequest">[] {
+  return pairs.map((pair, place) => ({
+    ...session,
+    ...pair,
+    type: "PutRequest",
+    sequence: sequence + place,
+  }));
+}
+
+/** What a node makes of the replies to puts that came together. */
+export function replyToAll<One extends Reply>(replies: readonly One[]): One | ClientResponse {
+  const indexes: number[] = [];
+  for (const reply of replies) {
+    const response = reply as ClientResponse;
+    if (response.type === "PutResponse") indexes.push(response.index);
+    else if (response.type === "ErrorResponse" && response.code === "staleSequence") indexes.push(0);
+    else return reply;
+  }
+  return { type: "PutManyResponse", indexes };
 }
 
 /** An error answer of a node. */

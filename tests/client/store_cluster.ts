@@ -2,7 +2,12 @@
  * The key-value store behind client ports that tests command: the real state machine, without a log or an election. Nodes
  * share one state, so any of them can be ended, and another goes on.
  */
-import { ByteWriter, type ClientRequest, type ClientResponse } from "../../packraft/mod.ts";
+import {
+  ByteWriter,
+  type ClientRequest,
+  type ClientRequestOf,
+  type ClientResponse,
+} from "../../packraft/mod.ts";
 import { digestOf } from "../../src/machine/mod.ts";
 import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
@@ -96,7 +101,7 @@ export class StoreCluster implements AsyncDisposable {
     }
   }
 
-  #once(request: Extract<ClientRequest, { readonly sequence: number }>): ClientResponse {
+  #once(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {
     const name = `${request.clientId.toHex()} ${request.sequence}`;
     const known = this.#answers.get(name);
     if (known !== undefined) return known;
@@ -105,10 +110,10 @@ export class StoreCluster implements AsyncDisposable {
     return answer;
   }
 
-  #write(request: Extract<ClientRequest, { readonly sequence: number }>): ClientResponse {
+  #write(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {
     const writer = new ByteWriter();
     if (request.type === "SubmitRequest") writer.raw(request.command);
-    else this.#requests.writeCommand(writer, request);
+    else this.#requests.writeCommand(writer, request, 0);
     const command = writer.finish();
     const place = { ...this.#nextPlace(), digest: digestOf(command) };
     const result = this.machine.apply(command, place);

@@ -131,7 +131,8 @@ class LibraryClient {
       await new Promise<void>((resolve) => this.#platform.after(this.#random.next() * 2 * thinkMs, resolve));
       const key = `k${this.#random.below(keys)}`;
       if (this.#random.chance(0.5)) await this.#get(key);
-      else await this.#put(key);
+      else if (this.#random.chance(0.7)) await this.#put(key);
+      else await Promise.all([this.#put(key), this.#put(`k${this.#random.below(keys)}`)]); // they travel together
     }
   }
 

@@ -35,6 +35,7 @@ Deno.test("a run with the client library is the same again", async () => {
 const BRIEF: SettingsOverride = {
   ...BUSY,
   clients: 3,
+  keys: 2,
   safetyMs: 2_500,
   thinkMs: 80,
   faults: { kill: 60, newState: 60 },
@@ -48,6 +49,13 @@ const BUGS: Readonly<Record<string, ClientBug>> = {
       const clientId = new Uint8Array(16).fill(255);
       new DataView(clientId.buffer).setUint32(0, ++count);
       return { ...packet, message: { ...packet.message, clientId, sequence: 1, answeredUpTo: 0 } };
+    },
+  },
+  "sends puts that travel together with the value of the first": {
+    request: (packet): Packet => {
+      if (packet.family !== "request" || packet.message.type !== "PutManyRequest") return packet;
+      const pairs = packet.message.pairs.map((pair, _, [first = pair]) => ({ ...pair, value: first.value }));
+      return { ...packet, message: { ...packet.message, pairs } };
     },
   },
   "takes a redirect for the word that a write is done": {

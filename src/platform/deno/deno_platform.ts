@@ -10,6 +10,8 @@ import { DenoFileSystem } from "./deno_file_system.ts";
 import { HostNames, systemLookup } from "./host_names.ts";
 import { SteadyClock } from "./steady_clock.ts";
 
+const SETTLED = Promise.resolve();
+
 export class DenoPlatform implements Platform {
   readonly files = new DenoFileSystem();
   /** Of all connections that this node has opened. */
@@ -49,7 +51,7 @@ export class DenoPlatform implements Platform {
   }
 
   soon(run: () => void): void {
-    queueMicrotask(run);
+    SETTLED.then(run); // `queueMicrotask` does the same by a call into the runtime
   }
 
   connect(host: string, port: number, { opened, failed }: Connecting): () => void {

@@ -201,7 +201,7 @@ export class Process implements Platform {
   #endTurn(): void {
     // A step may add further steps to the same turn.
     for (let i = 0; this.#isAlive && i < this.#following.length; i++) this.#following[i]?.();
-    this.#following.length = 0;
+    if (this.#following.length > 0) this.#following = [];
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.trueMs);
     this.#waitedMs = 0;
   }

@@ -27,7 +27,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     origin: "drafty #6, chelseatroy #26",
     hooks: () => ({
       afterStart: (replica, recovered) => {
-        const last = recovered.entries[recovered.entries.length - 1];
+        const last = recovered.entries.at(-1);
         if (last === undefined) return;
         // As if its leader had said so. Who led itself takes any other's word for it.
         const { id } = replica.view();
@@ -77,7 +77,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     origin: "drafty #17",
     hooks: () => ({
       recover: (recovered) => {
-        const currentTerm = recovered.entries[recovered.entries.length - 1]?.term ?? 0;
+        const currentTerm = recovered.entries.at(-1)?.term ?? 0;
         return { ...recovered, hardState: { currentTerm, votedFor: 0 } };
       },
     }),
