@@ -4,6 +4,7 @@
  * @module
  */
 import { campaign, hunt, type MutantVerdict, type Outcome, type Runner, Tally } from "../sim/campaign.ts";
+import { runWithLibrary } from "../sim/library_run.ts";
 import { exhibitOf } from "../sim/mutants/exhibits.ts";
 import { MUTANTS } from "../sim/mutants/mod.ts";
 import { runMutant } from "../sim/mutants/run.ts";
@@ -56,7 +57,7 @@ export async function runSim(given: Arguments, io: CliIo): Promise<number> {
   const wallMs = performance.now() - startMs;
   progress?.stop();
   if (options.tracePath !== undefined && traced === undefined) {
-    saveTrace(options.tracePath, run(options.firstSeed, { records: true }), io);
+    saveTrace(options.tracePath, await run(options.firstSeed, { records: true }), io);
   }
   // People who look at a bug want its story, and not the cost of the search.
   if (options.mutant === undefined && !options.isJson) io.out(summaryOf(tally, wallMs, io.isColourful));
@@ -75,7 +76,7 @@ async function runAll(
 ): Promise<RunResult | undefined> {
   const breathe = breather();
   let traced: RunResult | undefined;
-  for (const result of campaign(firstSeed, seeds, run)) {
+  for await (const result of campaign(firstSeed, seeds, run)) {
     note(result);
     if (result.failure !== undefined) traced ??= result;
     // One failure is enough to show a bug.
@@ -101,7 +102,7 @@ async function runAllShared(
 async function tellEach({ firstSeed, seeds }: SimOptions, run: Runner, io: CliIo): Promise<number> {
   const breathe = breather();
   let exitCode = 0;
-  for (const result of campaign(firstSeed, seeds, run)) {
+  for await (const result of campaign(firstSeed, seeds, run)) {
     const { seed, failure, simulatedMs, events, faults, operations } = result;
     io.out(jsonLine({ seed, failure, simulatedMs, events, faults, operations }));
     if (failure !== undefined) exitCode = EXIT_FAILED;
@@ -118,6 +119,7 @@ function headOf(options: SimOptions): string {
       : `${mutant === undefined ? "" : "up to "}${seeds} seeds from ${firstSeed}`,
   ];
   if (nodes !== undefined) lines[0] += `, ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
+  if (options.hasLibrary) lines[0] += ", with the client library";
   if (mutant !== undefined) lines.push(`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`);
   if (scenario !== undefined) {
     lines.push(`scenario ${scenario.name}: ${scenario.says} (${scenario.source})`);
@@ -127,6 +129,9 @@ function headOf(options: SimOptions): string {
 
 function runnerOf(options: SimOptions): Runner {
   const { scenario, mutant } = options;
+  if (options.hasLibrary) {
+    return (seed, { records }) => runWithLibrary({ ...runOptionsOf(options, seed), records });
+  }
   if (scenario === undefined) {
     return (seed, { records }) => runSeed({ ...runOptionsOf(options, seed), records });
   }
@@ -154,11 +159,12 @@ async function failuresOf(
   if (failed === undefined || first === undefined) {
     return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not noticed\n`;
   }
-  // A scenario is short already, and a run that does not repeat cannot be made smaller.
-  const isShrinkable = options.scenario === undefined && failed.failure.invariant !== "determinism";
+  // A scenario is short already, and a run that does not repeat cannot be made smaller. Shrinking cannot wait for the library.
+  const isShrinkable = options.scenario === undefined && !options.hasLibrary &&
+    failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable
     ? await shrunk(runOptionsOf(options, failed.seed), first, io, options.isJson)
-    : { result: run(failed.seed, { records: true }), runs: 0 };
+    : { result: await run(failed.seed, { records: true }), runs: 0 };
   if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
   const replay = (seed: number) => replayOf(options, seed);
   const story = tellingOf(result, result.failure ?? failed.failure, options, io, options.scenario);
@@ -167,11 +173,12 @@ async function failuresOf(
     (others.length === 0 ? "" : `\nAlso:\n${failedList(others, replay)}`);
 }
 
-function replayOf({ nodes, mutant, scenario }: SimOptions, seed: number): string {
+function replayOf({ nodes, mutant, scenario, hasLibrary }: SimOptions, seed: number): string {
   const parts = [`drafty sim --seed ${seed}`];
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (scenario !== undefined) parts.push(`--scenario ${scenario.name}`);
   if (mutant !== undefined) parts.push(`--bug ${mutant.name}`);
+  if (hasLibrary) parts.push("--library");
   return parts.join(" ");
 }
 
@@ -203,7 +210,7 @@ function listScenarios(io: CliIo): number {
 
 /** Runs each known bug in turn. */
 async function runMutants(given: Arguments, io: CliIo): Promise<number> {
-  const clash = [...given.values.keys()][0];
+  const clash = given.flags.has("library") ? "library" : [...given.values.keys()][0];
   if (clash !== undefined) throw new UsageError(`--${clash} does not go with --mutants; leave it out`);
   const isJson = given.flags.has("json");
   const progress = await progressOn(io, MUTANTS.length, isJson);

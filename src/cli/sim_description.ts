@@ -9,7 +9,7 @@ export const SIM_COMMAND: Command = {
   name: "sim",
   summary: "run the cluster in a simulated world that breaks it",
   usage: [
-    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--scenario NAME] [--json]",
+    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--library | --scenario NAME] [--json]",
     "sim [--seed S] [--scenario NAME] [--bug NAME] [--columns] [--trace FILE]",
     "sim --mutants [--json]",
   ],
@@ -36,6 +36,7 @@ export const SIM_COMMAND: Command = {
       value: "NAME",
       summary: "put a bug back and see what comes of it; --bug list shows all",
     },
+    { name: "library", summary: "let the clients be programs that use the real client library" },
     { name: "columns", summary: "tell a story with a column for each node, and the logs under it" },
     {
       name: "trace",

@@ -30,10 +30,11 @@ export async function runShared(options: SimOptions, ended: (outcome: Outcome) =
 }
 
 /** The arguments of each process: seeds that follow each other. */
-function sharesOf({ firstSeed, seeds, jobs, nodes, scenario }: SimOptions): string[][] {
+function sharesOf({ firstSeed, seeds, jobs, nodes, scenario, hasLibrary }: SimOptions): string[][] {
   const common = ["sim", "--each"];
   if (nodes !== undefined) common.push("--nodes", `${nodes}`);
   if (scenario !== undefined) common.push("--scenario", scenario.name);
+  if (hasLibrary) common.push("--library");
   return Array.from({ length: jobs }, (_, job) => {
     const [from, upTo] = [job, job + 1].map((place) => Math.floor(place * seeds / jobs)) as [number, number];
     return [...common, "--seed", `${firstSeed + from}`, "--seeds", `${upTo - from}`];

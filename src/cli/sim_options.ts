@@ -25,6 +25,8 @@ export interface SimOptions {
   /** How many processes share the seeds. */
   readonly jobs: number;
   readonly nodes: number | undefined;
+  /** Whether the clients are programs with the real client library. */
+  readonly hasLibrary: boolean;
   readonly scenario: Scenario | undefined;
   readonly mutant: Mutant | undefined;
   /** The scenario to tell as a story. It runs on the first seed, before all other runs. */
@@ -43,6 +45,12 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
   const nodes = numberOf(given, "nodes", 1, MAX_NODES);
   if (name !== undefined && nodes !== undefined) {
     throw new UsageError("--nodes does not go with --scenario, which has its own number; leave --nodes out");
+  }
+  const hasLibrary = given.flags.has("library");
+  if (hasLibrary && (name ?? bug) !== undefined) {
+    throw new UsageError(
+      "--library does not go with --scenario or --bug, which have their own clients; leave it out",
+    );
   }
   const mutant = bug === undefined ? undefined : await mutantOf(bug);
   // A bug that only one scenario shows is run in that scenario.
@@ -79,6 +87,7 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     seeds,
     jobs: Math.min(jobs ?? 1, seeds),
     nodes,
+    hasLibrary,
     scenario,
     mutant,
     told,

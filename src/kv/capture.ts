@@ -3,14 +3,14 @@
  *
  * @module
  */
-import type { RecordRun, Span } from "./key_order.ts";
+import { LEAF_RECORDS, type RecordRun, type Span } from "./key_order.ts";
 import type { KeptPair } from "./pair_records.ts";
 
 /** What a kept pair takes beside its bytes, as measured. */
 const PAIR_OVERHEAD_BYTES = 140;
 /** What the order of the keys takes for each, and how much of it is copied when a key comes or goes. */
 const ORDER_BYTES_PER_KEY = 8;
-const ORDER_PIECE_BYTES = 2 * 1024;
+const ORDER_PIECE_BYTES = LEAF_RECORDS * Uint32Array.BYTES_PER_ELEMENT;
 
 export interface Capture {
   /** The capture sees what was written in earlier epochs. */

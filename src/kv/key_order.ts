@@ -9,7 +9,7 @@
  */
 import type { PairRecords } from "./pair_records.ts";
 
-const LEAF_RECORDS = 512;
+export const LEAF_RECORDS = 512;
 /** Two neighbouring leaves with fewer records together become one. */
 const MERGED_RECORDS = 256;
 

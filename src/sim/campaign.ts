@@ -10,8 +10,11 @@ import type { Failure, RunResult } from "./run.ts";
 /** One run in so many is run twice: the two must be the same. The first is among them. */
 const RUNS_PER_REPEAT = 50;
 
-/** Runs one seed, by itself or in a scenario. */
-export type Runner = (seed: number, options: { readonly records: boolean }) => RunResult;
+/** Runs one seed: by itself, in a scenario, or with the client library. */
+export type Runner<Result = RunResult | Promise<RunResult>> = (
+  seed: number,
+  options: { readonly records: boolean },
+) => Result;
 
 /** A seed and the promise that it saw broken. */
 export interface FailedSeed {
@@ -49,16 +52,16 @@ export class Tally {
 }
 
 /** Runs `count` seeds from `firstSeed` on. Runs as far as the results are taken. */
-export function* campaign(firstSeed: number, count: number, run: Runner): Generator<RunResult> {
+export async function* campaign(firstSeed: number, count: number, run: Runner): AsyncGenerator<RunResult> {
   for (let i = 0; i < count; i++) {
-    const result = run(firstSeed + i, { records: false });
+    const result = await run(firstSeed + i, { records: false });
     yield i % RUNS_PER_REPEAT === 0 ? repeated(result, run) : result;
   }
 }
 
 /** The same run again; what differs is a failure of its own, and the worst: no other seed can be trusted. */
-function repeated(first: RunResult, run: Runner): RunResult {
-  const again = run(first.seed, { records: false });
+async function repeated(first: RunResult, run: Runner): Promise<RunResult> {
+  const again = await run(first.seed, { records: false });
   if (again.traceHash === first.traceHash && again.failure?.detail === first.failure?.detail) return first;
   const detail =
     `the traces of two runs of seed ${first.seed} differ: ${first.traceHash}, ${again.traceHash}`;
@@ -75,7 +78,7 @@ export interface MutantVerdict {
 }
 
 /** Runs a mutant on seeds from 1 until it is noticed, `maxSeeds` at most. */
-export function hunt(mutant: Mutant, maxSeeds: number, run: Runner): MutantVerdict {
+export function hunt(mutant: Mutant, maxSeeds: number, run: Runner<RunResult>): MutantVerdict {
   for (let seed = 1; seed <= maxSeeds; seed++) {
     const { failure } = run(seed, { records: false });
     if (failure !== undefined) return { mutant, killed: { seed, failure }, seeds: seed };

@@ -55,6 +55,17 @@ export interface RunResult {
 
 /** Runs one seed. Equal arguments give equal results, byte for byte. */
 export function runSeed(options: RunOptions): RunResult {
+  const { world, plan } = prepareRun(options);
+  const failure = failureOf(world, () => {
+    safetyPhase(world);
+    livenessPhase(world, new Random(options.seed, "liveness"));
+    judgeHistory(world);
+  });
+  return resultOf(world, options.seed, plan, failure);
+}
+
+/** The world of a seed, with its faults ahead of it. */
+export function prepareRun(options: RunOptions): { world: World; plan: readonly Action[] } {
   const { seed, mutant } = options;
   const settings = settingsOf(seed, { ...mutant?.settings, ...options.override });
   const plan = options.plan ?? planOf(seed, settings);
@@ -64,14 +75,22 @@ export function runSeed(options: RunOptions): RunResult {
     ...(mutant === undefined ? {} : { mutant }),
     records: options.records ?? false,
   });
-  const failure = failureOf(world, () => {
-    safetyPhase(world, plan);
-    livenessPhase(world, new Random(seed, "liveness"));
-    judgeHistory(world);
-  });
+  for (const { atMs, fault } of plan) {
+    // What would end later ends when all is healed.
+    if (atMs < settings.safetyMs) world.queue.at(atMs, () => world.apply(fault));
+  }
+  return { world, plan };
+}
+
+export function resultOf(
+  world: World,
+  seed: number,
+  plan: readonly Action[],
+  failure: Failure | undefined,
+): RunResult {
   return {
     seed,
-    settings,
+    settings: world.settings,
     plan,
     failure,
     traceHash: world.trace.hash,
@@ -90,16 +109,17 @@ export function failureOf(world: World, phases: () => void): Failure | undefined
     phases();
     return undefined;
   } catch (error) {
-    if (!(error instanceof Violation)) throw error;
-    return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
+    return failureFrom(error, world);
   }
 }
 
-function safetyPhase(world: World, plan: readonly Action[]): void {
-  for (const { atMs, fault } of plan) {
-    // What would end later ends when all is healed.
-    if (atMs < world.settings.safetyMs) world.queue.at(atMs, () => world.apply(fault));
-  }
+/** Throws on what is no violation. */
+export function failureFrom(error: unknown, world: World): Failure {
+  if (!(error instanceof Violation)) throw error;
+  return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
+}
+
+function safetyPhase(world: World): void {
   for (let i = 0; i < world.settings.clients; i++) world.addClient().start();
   for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
   world.advance(world.settings.safetyMs);

@@ -20,7 +20,7 @@ import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
 import { CHANGED_AFTER_MS } from "./lock_file.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
-import { encodeSegmentHeader, segmentName } from "./segment_format.ts";
+import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
 
 /** A buffer that one huge batch made larger than this is given back afterwards. */
@@ -372,7 +372,11 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
-    for (const path of this.#voided.splice(0)) guard.removeIfPossible(() => fileSystem.remove(path));
+    for (const path of this.#voided.splice(0)) {
+      // The name of a snapshot may be used again soon, so that has to go at once.
+      const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
+      guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage }));
+    }
   }
 
   #requireNoGap({ entries }: Persist): void {

@@ -12,36 +12,38 @@ function resultOf(seed: number, parts: Partial<RunResult> = {}): RunResult {
   return { ...template, seed, ...parts };
 }
 
-Deno.test("campaign() runs the seeds in order, as far as they are taken", () => {
+Deno.test("campaign() runs the seeds in order, as far as they are taken", async () => {
   const seen: number[] = [];
-  for (const { seed } of campaign(7, 1_000, (seed) => resultOf(seed))) {
+  for await (const { seed } of campaign(7, 1_000, (seed) => resultOf(seed))) {
     seen.push(seed);
     if (seen.length === 3) break;
   }
   assertEquals(seen, [7, 8, 9]);
 });
 
-Deno.test("campaign() runs one seed in 50 twice", () => {
+Deno.test("campaign() runs one seed in 50 twice", async () => {
   const runs: number[] = [];
-  const count = [...campaign(100, 101, (seed) => {
+  const count = (await Array.fromAsync(campaign(100, 101, (seed) => {
     runs.push(seed);
     return resultOf(seed);
-  })].length;
+  }))).length;
   assertEquals(count, 101);
   assertEquals(runs.length, 104);
   assertEquals(runs.filter((seed, i) => runs.indexOf(seed) !== i), [100, 150, 200]);
 });
 
-Deno.test("campaign() reports a run that does not repeat itself as a failure of determinism", () => {
+Deno.test("campaign() reports a run that does not repeat itself as a failure of determinism", async () => {
   let run = 0;
-  const results = [...campaign(5, 2, (seed) => resultOf(seed, { traceHash: `hash ${run++}` }))];
+  const results = await Array.fromAsync(
+    campaign(5, 2, (seed) => resultOf(seed, { traceHash: `hash ${run++}` })),
+  );
   assertEquals(results.map(({ failure }) => failure?.invariant), ["determinism", undefined]);
   assertStringIncludes(results[0]?.failure?.detail ?? "", "hash 0, hash 1");
 });
 
-Deno.test("campaign() of real seeds finds nothing, and its tally shows that faults did happen", () => {
+Deno.test("campaign() of real seeds finds nothing, and its tally shows that faults did happen", async () => {
   const tally = new Tally();
-  for (const result of campaign(1, 10, (seed) => runSeed({ seed }))) tally.add(result);
+  for await (const result of campaign(1, 10, (seed) => runSeed({ seed }))) tally.add(result);
   assertEquals(tally.failed, []);
   assertEquals(tally.seeds, 10);
   for (const kind of ["partition", "kill", "powerCut", "lost", "duplicated"]) {

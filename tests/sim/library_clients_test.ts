@@ -2,7 +2,8 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { Packet } from "../../packraft/mod.ts";
 import type { SettingsOverride } from "../../src/sim/settings.ts";
-import { type ClientBug, runWithLibrary } from "./library_clients.ts";
+import type { ClientBug } from "../../src/sim/library_platform.ts";
+import { runWithLibrary } from "../../src/sim/library_run.ts";
 
 /** Enough for some calls to end without anybody knowing whether they were done. */
 const SEEDS = { from: 6, upTo: 13 };
@@ -19,16 +20,17 @@ const BUSY: SettingsOverride = {
 Deno.test("what programs with the client library see can be explained, whatever happens to the cluster", async () => {
   let [done, unknown] = [0, 0];
   for (let seed = SEEDS.from; seed <= SEEDS.upTo; seed++) {
-    const run = await runWithLibrary(seed, BUSY);
+    const run = await runWithLibrary({ seed, override: BUSY });
     assertEquals(run.failure, undefined, `seed ${seed}`);
-    done += run.done;
-    unknown += run.unknown;
+    done += run.operations.ok;
+    unknown += run.operations.unknown;
   }
   assert(done > 250 && unknown > 0, `${done} calls done, ${unknown} of unknown outcome`);
 });
 
 Deno.test("a run with the client library is the same again", async () => {
-  assertEquals(await runWithLibrary(3, BUSY), await runWithLibrary(3, BUSY));
+  const options = { seed: 3, override: BUSY };
+  assertEquals(await runWithLibrary(options), await runWithLibrary(options));
 });
 
 /** Short enough for a history that cannot be explained to be found out. */
@@ -70,7 +72,7 @@ for (const [what, bug] of Object.entries(BUGS)) {
   Deno.test(`it is noticed if the client ${what}`, async () => {
     const failures = [];
     for (let seed = 1; seed <= 40 && failures.length === 0; seed++) {
-      const { failure } = await runWithLibrary(seed, BRIEF, bug);
+      const { failure } = await runWithLibrary({ seed, override: BRIEF }, bug);
       if (failure !== undefined) failures.push(failure);
     }
     assertNotEquals(failures, []);

@@ -68,6 +68,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/access",
   ],
   "src/sim": [
+    "src/client",
     "packraft",
     "src/raft",
     "src/machine",
