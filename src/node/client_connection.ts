@@ -208,14 +208,14 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   }
 
   /**
-   * Where others leave no room for answers, a client still gets one at a time, beside the long ones that wait. With more,
-   * each of hundreds would send a thousand requests before the first of its answers counts as unread.
+   * Where others leave no room for answers, a client still gets one at a time, beside its long ones and subscriptions:
+   * those may have nothing to write for seconds, and only a write lets this connection look for room again.
    */
   #hasRoom(): boolean {
     const { requestsInFlight, longAnswers } = this.#shared.limits;
     return this.#inFlight < requestsInFlight && this.#longAnswers.length < longAnswers &&
       this.#filling.length < MAX_OWED_BYTES &&
-      (this.#inFlight <= this.#longAnswers.length || this.#shared.unread.hasRoom);
+      (this.#inFlight <= this.#longAnswers.length + this.#subscriptions.size || this.#shared.unread.hasRoom);
   }
 
   #countUnread(): void {

@@ -404,7 +404,9 @@ export class Requests<Asker> {
     if (term !== entry.term) return leadershipLost();
     if (entry.kind === "configuration") return this.#members();
     if (result === undefined) return leadershipLost();
-    if (type === "PutManyRequest") return { type: "PutManyResponse", indexes: doneAt };
+    // A forgotten client must hear so at once: if its puts had to ask one by one, its next writes would overtake them.
+    const isForgotten = result.kind === "stale" && doneAt.every((index) => index === 0);
+    if (type === "PutManyRequest" && !isForgotten) return { type: "PutManyResponse", indexes: doneAt };
     if (result.kind !== "done") return refusedWrite(result);
     return type === "PutRequest" || type === "DeleteRequest"
       ? this.#own.responseTo(type, result.index, result.result)

@@ -150,7 +150,6 @@ export function replyToAll<One extends Reply>(replies: readonly One[]): One | Cl
   for (const reply of replies) {
     const response = reply as ClientResponse;
     if (response.type === "PutResponse") indexes.push(response.index);
-    else if (response.type === "ErrorResponse" && response.code === "staleSequence") indexes.push(0);
     else return reply;
   }
   return { type: "PutManyResponse", indexes };

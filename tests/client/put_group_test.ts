@@ -1,4 +1,4 @@
-/** Puts of one turn travel together, and each still ends as it would have alone. */
+/** Puts of one turn travel together, and each has an outcome of its own. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { MAX_PUT_BYTES_AT_ONCE, MAX_PUTS_AT_ONCE } from "../../packraft/mod.ts";
 import {

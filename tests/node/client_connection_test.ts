@@ -1,9 +1,11 @@
 import { assertEquals } from "@std/assert";
-import { type ClientResponse, PacketReader } from "../../packraft/mod.ts";
+import { ByteWriter, type ClientResponse, PacketReader, STORE_QUESTIONS } from "../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { Store } from "../../src/kv/mod.ts";
 import { ByteRoom } from "../../src/node/byte_room.ts";
 import { ClientConnection, type SharedWriting } from "../../src/node/client_connection.ts";
 import { TurnBudget } from "../../src/node/turn_budget.ts";
+import { NewsStream } from "../../src/replica/news_stream.ts";
 import { clientOn } from "./client_on.ts";
 import {
   countToEnd,
@@ -279,3 +281,25 @@ testOnLoopback("ClientConnection has each piece of a long answer watched, under 
   await all;
   assertEquals([[...seen], madeOutside], [["client-connection-1: a piece of a long answer"], 0]);
 });
+
+testOnLoopback(
+  "a client that watches still gets one request at a time where others leave no room",
+  async () => {
+    using pair = await SocketPair.open();
+    const client = connectionOn(pair, { unread: new ByteRoom(0, PLATFORM) });
+    const question = new ByteWriter();
+    question.raw(Uint8Array.of(0, STORE_QUESTIONS.watch.number));
+    STORE_QUESTIONS.watch.schema.write(question, {
+      space: "",
+      keys: [Uint8Array.of(1)],
+      ranges: [],
+      afterVersion: 0,
+    });
+    client.expectAnswer();
+    client.tell("watch", new NewsStream(new Store(), question.finish()), () => {}, () => {});
+    assertEquals(client.hasRoomForMore, true);
+    client.expectAnswer();
+    assertEquals(client.hasRoomForMore, false);
+    client.close();
+  },
+);

@@ -299,3 +299,34 @@ testOnLoopback("PacketIntake tells of an incomplete frame at the end", async () 
     PackraftError,
   );
 });
+
+/** How many bytes are read in a turn that may read 100,000, by a connection that has only its first buffer. */
+function readInOneTurn(bytes: Uint8Array): number {
+  const budget = new TurnBudget(100_000, { after: () => () => {} });
+  const none = new LargeBuffers(0, 0);
+  let readBytes = 0;
+  const read = (buffer: Uint8Array) => {
+    const piece = bytes.subarray(readBytes, readBytes + buffer.length);
+    buffer.set(piece);
+    readBytes += piece.length;
+    intake.came(piece.length || null);
+  };
+  const intake: PacketIntake = new PacketIntake(
+    { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} },
+    new PacketReader(),
+    { handle: () => true, heard() {}, finished() {} },
+    new SharedReading(budget, none, none),
+  );
+  intake.readOn();
+  return readBytes;
+}
+
+Deno.test("short reads count towards the budget of a turn, and so does each put of a frame", () => {
+  const packet = { family: "request", envelope: { transactionId: "t" } } as const;
+  const pair = { key: Uint8Array.of(1), value: new Uint8Array(1_000_000) };
+  const long = encodePacket({ ...packet, message: { type: "PutRequest", ...SESSION, ...pair } });
+  assertEquals(readInOneTurn(long), 7 * 16_384);
+  const pairs = new Array(512).fill({ ...pair, value: new Uint8Array() });
+  const many = encodePacket({ ...packet, message: { type: "PutManyRequest", ...SESSION, pairs } });
+  assertEquals(readInOneTurn(long.map((_, at) => many[at % many.length] ?? 0)), 16_384);
+});

@@ -295,3 +295,13 @@ Deno.test("an answer that is old does not make it give up: who gave it may remem
   assertEquals(told, []);
   assertEquals(node.view.role, "rejoining");
 });
+
+Deno.test("a node runs elsewhere if one leader says so for long, and not if two say so for a moment", () => {
+  const node = new Forgetful("lost");
+  const isEndedBy = (leader: number, term: number) => {
+    node.wait(11 * ELECTION_MAX_MS);
+    node.receive(leader, rejoinResponse({ term, round: node.round, isElsewhere: true }));
+    return node.events.some(({ kind }) => kind === "runsElsewhere");
+  };
+  assertEquals([isEndedBy(2, 4), isEndedBy(3, 5), isEndedBy(3, 5)], [false, false, true]);
+});

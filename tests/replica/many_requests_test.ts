@@ -45,6 +45,13 @@ Deno.test("a put takes effect once, whether it comes again alone or with others"
   assertEquals(fixture.answers.get("again"), [{ type: "PutManyResponse", indexes: [2, 0, 7] }]);
 });
 
+Deno.test("a client that was forgotten is told so at once, for all its puts", () => {
+  const fixture = leader();
+  fixture.ask("idle", { ...puts(8, "ab"), answeredUpTo: 7 });
+  fixture.acknowledge(3);
+  assertEquals(fixture.outcome("idle"), "staleSequence unknown");
+});
+
 Deno.test("the puts of a request are never parted between two entries", () => {
   const fixture = leader();
   fixture.replica.request("some", puts(1, "a".repeat(300)));

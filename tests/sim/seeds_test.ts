@@ -106,6 +106,15 @@ Deno.test({
   },
 });
 
+Deno.test(named("drafty sim --library holds them on a fifth as many"), { ignore: !isAllowed }, async () => {
+  const report = await reportOf(Math.ceil(seeds / 5), navigator.hardwareConcurrency, "--library");
+  assertEquals(
+    report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --library --seed ${seed}`),
+    [],
+  );
+  assert(report.operations > report.seeds);
+});
+
 async function seedCount(): Promise<number> {
   const state = (await Deno.permissions.query({ name: "env", variable: "DRAFTY_SEEDS" })).state;
   const given = state === "granted" ? Deno.env.get("DRAFTY_SEEDS") : undefined;
@@ -116,10 +125,10 @@ async function seedCount(): Promise<number> {
   return count;
 }
 
-async function reportOf(count: number, jobs: number): Promise<Report> {
+async function reportOf(count: number, jobs: number, ...more: string[]): Promise<Report> {
   const options = ["--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--jobs", `${jobs}`, "--json"];
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options],
+    args: ["run", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options, ...more],
   }).output();
   const decoder = new TextDecoder();
   assert(code <= 1, decoder.decode(stderr));

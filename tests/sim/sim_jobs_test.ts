@@ -14,10 +14,13 @@ Deno.test({
   name: named("drafty sim --jobs adds up to the same as without"),
   ignore: !isAllowed,
   fn: async () => {
-    const { stdout } = await simulating("--seed", "7", "--seeds", "3", "--jobs", "2", "--json").output();
-    const shared = JSON.parse(new TextDecoder().decode(stdout));
-    const alone = JSON.parse((await run("sim", "--seed", "7", "--seeds", "3", "--json")).out);
-    assertEquals({ ...shared, wall_ms: 0 }, { ...alone, wall_ms: 0 });
+    for (const clients of [[], ["--library"]]) {
+      const options = ["--seed", "7", "--seeds", "3", "--json", ...clients];
+      const { stdout } = await simulating(...options, "--jobs", "2").output();
+      const shared = JSON.parse(new TextDecoder().decode(stdout));
+      const alone = JSON.parse((await run("sim", ...options)).out);
+      assertEquals({ ...shared, wall_ms: 0 }, { ...alone, wall_ms: 0 });
+    }
   },
 });
 

@@ -255,6 +255,22 @@ Deno.test("a segment that gets its name late, on a slow disk, does not look as i
   assertEquals(open(disk).storage.report.copied, undefined);
 });
 
+Deno.test("a stop while a write without room is taken back leaves no files that look as if they were put back", () => {
+  let nowMs = 1_000;
+  const disk = makeDisk(0, {}, () => nowMs);
+  const { storage } = open(disk);
+  appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
+  nowMs += 60_000;
+  disk.capacityBytes = 0;
+  disk.beforeOperation = (operation, path) => {
+    if (operation === "sync") throw new FileSystemError("io", operation, path, "the process ends here");
+  };
+  assertThrows(() => storage.append(persist(undefined, entry(2, 3, 10))), Error, "the process ends here");
+  disk.beforeOperation = undefined;
+  disk.killProcess();
+  assertEquals(open(disk).storage.report.copied, undefined);
+});
+
 Deno.test("a stop just after a torn tail was cut leaves no files that look as if they were put back", () => {
   let nowMs = 1_000;
   const disk = makeDisk(0, {}, () => nowMs);
