@@ -105,6 +105,10 @@ export class Membership {
     this.#operator.change({ kind: "register", id: node, address }, (outcome) => {
       // Also if nobody knows whether it was registered: it finds out by itself, and waits.
       if (outcome === "unknown") return machine.join(undefined);
+      // An earlier attempt has succeeded, and its answer was lost. The real client takes that for success too.
+      if (outcome.type === "ErrorResponse" && outcome.reason === "alreadyMember") {
+        return machine.join(undefined);
+      }
       if (outcome.type !== "MembersResponse") return;
       this.#world.soundness.forgive(node);
       machine.join(outcome);

@@ -78,6 +78,11 @@ export class Soundness {
   #look(): void {
     const inPlay = this.#world.configurationsInPlay();
     for (const node of this.#world.nodes) {
+      const isSuperseded = (ownLife: number) =>
+        inPlay.some(({ members }) => members.some(({ id, life }) => id === node && life > ownLife));
+      // This can hit a node that is whole: a question of its first start came seconds late, while it was silent.
+      const { life = 0 } = this.#world.checker.diskOf(node).hardState;
+      if (isSuperseded(life) && !this.#forgetful.has(node)) this.forgets(node);
       const view = this.#world.machine(node).view();
       if (view === undefined || view.role === "rejoining") continue;
       const { hardState: { owedEnd } } = this.#world.checker.diskOf(node);
@@ -87,10 +92,7 @@ export class Soundness {
       const gap = this.#forgetful.get(node);
       if (gap === undefined || gap.untilMs > this.#nowMs() || gap.lastIndex > view.lastLogIndex) continue;
       // An earlier directory takes part until it is told that there was a later one.
-      const isSuperseded = inPlay.some(({ members }) =>
-        members.some(({ id, life }) => id === node && life > view.life)
-      );
-      if (!isSuperseded) this.#forgetful.delete(node);
+      if (!isSuperseded(view.life)) this.#forgetful.delete(node);
     }
   }
 }

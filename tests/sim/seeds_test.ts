@@ -69,6 +69,8 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1227003365: "a cluster is moved right after a removal, and the removed node was kept from answering",
   1228014229: "two leaders each took a node for alive for a moment, and it ended as one that runs elsewhere",
   1228016451: "a sync failed while a write was taken back, and the log looked as if it had been put back",
+  1229016943: "the answer to a registration is lost, and the simulated operator did not start the member",
+  1229017499: "a late question makes one of three begin anew, and the simulator took a second one away",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
