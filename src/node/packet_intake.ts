@@ -96,8 +96,10 @@ export class PacketIntake {
   readonly readOn = (): void => {
     if (this.#isClosed) return;
     const { budget } = this.#shared;
-    if (budget.hasRoom || this.#cameBytes <= PROMPT_READ_BYTES) this.#stream.read(this.#large ?? this.#own);
-    else budget.whenRoom(this.readOn);
+    if (!budget.hasRoom && this.#cameBytes > PROMPT_READ_BYTES) return budget.whenRoom(this.readOn);
+    // Paid ahead, as if as much came again. Else all who wait would find room, and begin their reads in the same turn.
+    budget.spend(this.#cameBytes);
+    this.#stream.read(this.#large ?? this.#own);
   };
 
   /** The stream has read this many bytes. */
@@ -105,7 +107,7 @@ export class PacketIntake {
     if (this.#isClosed) return;
     if (byteCount === null) return this.#finish(incompletenessOf(this.#reader));
     // Short reads too: hundreds of connections that were read in short pieces held up a leader until it was deposed.
-    this.#shared.budget.spend(byteCount);
+    this.#shared.budget.spend(Math.max(0, byteCount - this.#cameBytes));
     this.#cameBytes = byteCount;
     this.#promptLeft = PROMPT_PACKETS;
     this.#isWhole = false;

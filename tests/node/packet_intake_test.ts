@@ -330,3 +330,37 @@ Deno.test("short reads count towards the budget of a turn, and so does each put 
   const many = encodePacket({ ...packet, message: { type: "PutManyRequest", ...SESSION, pairs } });
   assertEquals(readInOneTurn(long.map((_, at) => many[at % many.length] ?? 0)), 16_384);
 });
+
+Deno.test("of hundreds that wait for the next turn, only as many begin to read as it has room for", () => {
+  const renewals: (() => void)[] = [];
+  const after = (_ms: number, run: () => void) => (renewals.push(run), () => {});
+  const shared = new SharedReading(new TurnBudget(100_000, { after }));
+  const message = {
+    type: "PutRequest",
+    ...SESSION,
+    key: Uint8Array.of(1),
+    value: new Uint8Array(50_000),
+  } as const;
+  const start = encodePacket({ family: "request", envelope: { transactionId: "t" }, message }).subarray(
+    0,
+    10_000,
+  );
+  let readCount = 0;
+  const read = (buffer: Uint8Array) => {
+    buffer.set(start);
+    readCount++;
+  };
+  for (let i = 0; i < 200; i++) {
+    const stream = { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} };
+    const intake = new PacketIntake(stream, new PacketReader(), {
+      handle: () => true,
+      heard() {},
+      finished() {},
+    }, shared);
+    intake.readOn();
+    intake.came(start.length);
+  }
+  readCount = 0;
+  renewals.shift()?.();
+  assertEquals(readCount, 10);
+});
