@@ -23,17 +23,21 @@ export class LibraryClient {
   readonly #world: World;
   readonly #random: Random;
   readonly #platform: VirtualClientPlatform;
-  readonly #client: DraftyClient;
+  #client: DraftyClient;
 
   constructor(id: number, seed: number, world: World, bug: ClientBug) {
     this.#id = id;
     this.#world = world;
     this.#random = new Random(seed, `library client ${id}`);
     this.#platform = new VirtualClientPlatform(world.process(0, `client ${id}`), bug);
-    const clientId = new Uint8Array(16);
-    new DataView(clientId.buffer).setUint32(0, id);
-    this.#client = new DraftyClient({
-      servers: world.machines.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
+    this.#client = this.#connect(0);
+  }
+
+  #connect(start: number): DraftyClient {
+    const clientId = new Uint8Array(16).fill(start);
+    new DataView(clientId.buffer).setUint32(0, this.#id);
+    return new DraftyClient({
+      servers: this.#world.machines.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
       platform: this.#platform,
       attemptTimeoutMs: 400,
       clientId,
@@ -71,6 +75,11 @@ export class LibraryClient {
   }
 
   async proveService(): Promise<void> {
+    // A client holds on to the cluster that it saw first. If that was an impostor, its program has to start anew.
+    if (this.counts.ok === 0 && "impostor" in this.#world.faultCounts) {
+      this.#client.close();
+      this.#client = this.#connect(1);
+    }
     this.#platform.isTold = true;
     while (!this.isServed && !this.#isClosed) this.isServed = await this.#put("probe");
   }

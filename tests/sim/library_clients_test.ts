@@ -78,3 +78,9 @@ for (const [what, bug] of Object.entries(BUGS)) {
     assertNotEquals(failures, []);
   });
 }
+
+Deno.test("a program whose client met another cluster first is served when it starts anew", async () => {
+  for (const seed of [1231000105, 1231000278]) {
+    assertEquals((await runWithLibrary({ seed })).failure, undefined);
+  }
+});
