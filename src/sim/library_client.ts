@@ -75,8 +75,8 @@ export class LibraryClient {
   }
 
   async proveService(): Promise<void> {
-    // A client holds on to the cluster that it saw first. If that was an impostor, its program has to start anew.
-    if (this.counts.ok === 0 && "impostor" in this.#world.faultCounts) {
+    // A client holds on to the first uid that it hears. That may be an impostor's: then its program has to start anew.
+    if ("impostor" in this.#world.faultCounts) {
       this.#client.close();
       this.#client = this.#connect(1);
     }
