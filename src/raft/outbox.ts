@@ -15,7 +15,9 @@ import type {
   ChunkToStore,
   Entry,
   HardState,
+  NodeId,
   Outgoing,
+  PeerMessage,
   Persist,
   RaftEvent,
   Ready,
@@ -137,6 +139,10 @@ export class Outbox {
 
   transferred(transferred: Transferred): void {
     this.#transferred.push(transferred);
+  }
+
+  tellIgnored(from: NodeId, type: PeerMessage["type"], reason: string): void {
+    this.tell({ kind: "ignored", from, type, reason });
   }
 
   tell(event: RaftEvent): void {

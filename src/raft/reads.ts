@@ -129,7 +129,7 @@ export function handleReadIndexResponse(state: ServerState, from: NodeId, respon
     for (const token of reads.asked) reads.confirmed.push({ token, readIndex: response.readIndex });
   } else {
     const told = `node ${from} cannot tell how current a read is`;
-    state.outbox.tell({ kind: "ignored", from, type: response.type, reason: told });
+    state.outbox.tellIgnored(from, response.type, told);
     for (const token of reads.asked) state.outbox.refuse({ token, reason: "notLeader" });
   }
   reads.asked = [];

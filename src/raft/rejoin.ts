@@ -115,7 +115,7 @@ export function askAgain(state: ServerState): void {
 export function handleWhileRejoining(state: ServerState, from: NodeId, type: PeerMessage["type"]): void {
   if (state.role.name !== "rejoining") return;
   noteHeard(state.role, from);
-  state.outbox.tell({ kind: "ignored", from, type, reason: "does not know yet what it has promised" });
+  state.outbox.tellIgnored(from, type, "does not know yet what it has promised");
 }
 
 function noteHeard({ heard }: Rejoining, from: NodeId): void {

@@ -18,7 +18,7 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { takeStamp } from "./time_stamps.ts";
 import { appendNoop, becomeFollower, noteLeader } from "./transitions.ts";
-import type { Entry, NodeId, PeerMessage, Proposal, RaftEvent } from "./types.ts";
+import type { Entry, NodeId, Proposal, RaftEvent } from "./types.ts";
 
 /** For how many election timeouts a leader must contradict a committed entry until it is certain that it means it. */
 const CONTRADICTED_TIMEOUTS = 10;
@@ -106,11 +106,11 @@ export function handleAppendEntriesResponse(
   const progress = state.role.progress.get(from);
   if (progress === undefined) return;
   if (Math.max(response.matchIndex, response.prevLogIndex) > state.log.lastIndex) {
-    tellIgnored(state, from, "AppendEntriesResponse", "answers entries that were never sent");
+    state.outbox.tellIgnored(from, "AppendEntriesResponse", "answers entries that were never sent");
     return;
   }
   if (response.readRound > state.role.reads.round) {
-    tellIgnored(state, from, "AppendEntriesResponse", "answers a round that was never begun");
+    state.outbox.tellIgnored(from, "AppendEntriesResponse", "answers a round that was never begun");
     return;
   }
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
@@ -169,7 +169,7 @@ export function handleAppendEntriesRequest(
     return;
   }
   if (state.role.name === "leader") {
-    tellIgnored(state, from, request.type, "two leaders in one term");
+    state.outbox.tellIgnored(from, request.type, "two leaders in one term");
     return;
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
@@ -231,11 +231,15 @@ function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]):
   const first = firstNew < 0 ? undefined : entries[firstNew]; // to look for place -1 is very slow
   if (first === undefined) return true;
   if (state.log.beginningOf(first.index) !== first.index) {
-    tellIgnored(state, from, "AppendEntriesRequest", `would part the batch that has entry ${first.index}`);
+    state.outbox.tellIgnored(
+      from,
+      "AppendEntriesRequest",
+      `would part the batch that has entry ${first.index}`,
+    );
     return false;
   }
   if (first.index <= state.commitIndex) {
-    tellIgnored(state, from, "AppendEntriesRequest", `contradicts the committed entry ${first.index}`);
+    state.outbox.tellIgnored(from, "AppendEntriesRequest", `contradicts the committed entry ${first.index}`);
     noteContradiction(state, from, first.index);
     return false;
   }
@@ -308,13 +312,4 @@ function advanceCommit(state: ServerState, index: number): void {
   if (upTo <= state.commitIndex) return;
   state.commitIndex = upTo;
   state.outbox.tell({ kind: "committed", upTo });
-}
-
-export function tellIgnored(
-  state: ServerState,
-  from: NodeId,
-  type: PeerMessage["type"],
-  reason: string,
-): void {
-  state.outbox.tell({ kind: "ignored", from, type, reason });
 }

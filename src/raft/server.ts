@@ -51,7 +51,6 @@ import {
   handleLogTime,
   handlePropose,
   maybeCommit,
-  tellIgnored,
 } from "./replication.ts";
 import {
   flushSnapshots,
@@ -346,7 +345,7 @@ export class RaftServer {
     const { rules, currentTerm, log } = state;
     const own = { rules, currentTerm, lastLogIndex: log.lastIndex };
     const malformation = malformationOf(state.options, from, message) ?? absurdityOf(own, message);
-    if (malformation !== undefined) return tellIgnored(state, from, type, malformation);
+    if (malformation !== undefined) return state.outbox.tellIgnored(from, type, malformation);
     if (wallMs !== undefined) state.clocks.noteWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#noteDisbelief(from, message.term);
@@ -358,14 +357,14 @@ export class RaftServer {
       case "LifeNotice":
         return isKnown(state, from)
           ? handleLifeNotice(state, from, message)
-          : tellIgnored(state, from, type, "it is no member");
+          : state.outbox.tellIgnored(from, type, "it is no member");
       default:
         break;
     }
     maybeDoubtVouching(state, message);
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
-    if (strange !== undefined) return tellIgnored(state, from, type, strange);
+    if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);
     this.#gateTerm(from, message);
     this.#dispatch(from, message);
   }

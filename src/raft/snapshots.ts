@@ -131,7 +131,7 @@ export function handleInstallSnapshotResponse(
     ? "round that was never begun"
     : undefined;
   if (neverSent !== undefined) {
-    state.outbox.tell({ kind: "ignored", from, type: response.type, reason: `answers a ${neverSent}` });
+    state.outbox.tellIgnored(from, response.type, `answers a ${neverSent}`);
     return;
   }
   progress.heardMs = state.nowMs;
@@ -176,7 +176,7 @@ export function handleInstallSnapshotRequest(
   }
   if (state.role.name === "leader") {
     const reason = "two leaders in one term";
-    return state.outbox.tell({ kind: "ignored", from, type: request.type, reason });
+    return state.outbox.tellIgnored(from, request.type, reason);
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
     becomeFollower(state, request.term, from, `node ${from} leads term ${request.term}`);

@@ -37,7 +37,7 @@ export function handleLeadershipRequest(
   const isForThis = role.name === "leader" && request.term === state.currentTerm;
   const reason = isForThis ? obstacleTo(state, role, from)?.detail : "this node does not lead that term";
   if (reason === undefined && role.name === "leader") return void beginTransfer(state, role, from);
-  state.outbox.tell({ kind: "ignored", from, type: request.type, reason: reason ?? "" });
+  state.outbox.tellIgnored(from, request.type, reason ?? "");
 }
 
 /** Why `target` cannot be handed the leadership. */
@@ -118,7 +118,7 @@ export function handleTimeoutNow(state: ServerState, from: NodeId, request: Time
   const canLead = state.isVoter && !state.isInDebt && state.rules.mayCountBy(state.knowsLives);
   if (!isFromLeader || !canLead || state.isAtEnd()) {
     const reason = isFromLeader ? "may not stand" : "that term is over, or its leader is another";
-    return state.outbox.tell({ kind: "ignored", from, type: request.type, reason });
+    return state.outbox.tellIgnored(from, request.type, reason);
   }
   becomeCandidate(state, `node ${from} hands over`, true);
 }

@@ -49,7 +49,7 @@ import {
 } from "./responses.ts";
 import { type AppliedWrite, LoggedWrites, type WaitingRequest } from "./waiting_writes.ts";
 
-/** Each may bring 4 KiB. Thousands that had waited for the same round took up to 170 ms, and 30 MB at once. */
+/** Each may bring 4 KiB. Thousands that have waited for the same round would hold up the loop. */
 const MAX_READS_PER_FLUSH = 1_024;
 
 export interface RequestsOptions<Asker> {

@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { encodePacket, type Packet, PacketReader } from "../../packraft/mod.ts";
+import { encodePacket, type Packet } from "../../packraft/mod.ts";
 import type { ByteStream, ClientPlatform, ServerAddress } from "../client/mod.ts";
 import type { ByteStream as NodeStream } from "../node/platform.ts";
 import type { Process } from "../platform/virtual/process.ts";
+import { packetsIn } from "./questions.ts";
 
 /** A bug in the client, as it shows on the wire. */
 export interface ClientBug {
@@ -128,11 +129,5 @@ class PromisedStream implements ByteStream {
 
 /** Answers in a simulated world are short, and come whole. */
 function changedFrames(bytes: Uint8Array, change: (packet: Packet) => Packet): Uint8Array {
-  const reader = new PacketReader({ copiesPackets: true });
-  reader.push(bytes);
-  const frames: Uint8Array[] = [];
-  for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
-    frames.push(encodePacket(change(packet)));
-  }
-  return new Uint8Array(frames.flatMap((frame) => [...frame]));
+  return new Uint8Array([...packetsIn(bytes)].flatMap((packet) => [...encodePacket(change(packet))]));
 }

@@ -50,9 +50,9 @@ export async function runWithLibrary(options: RunOptions, bug: ClientBug = {}): 
 async function runPhases(world: World, clients: readonly LibraryClient[], seed: number): Promise<void> {
   const advance = async (forMs: number, isReached: () => boolean) => {
     const untilMs = world.queue.nowMs + forMs;
-    do for (const client of clients) if (client.isTold) await client.settle(); while (
-      !isReached() && world.step(untilMs)
-    );
+    do {
+      for (const client of clients) if (client.isTold) await client.settle();
+    } while (!isReached() && world.step(untilMs));
     return isReached();
   };
   for (const client of clients) void client.work();
