@@ -1,6 +1,6 @@
 /**
- * Batches: commands that were proposed together and are one entry of the log. What holds an entry, be it a log, a disk or
- * a message, costs the same for hundreds of commands as for one. Only the state machine takes them apart.
+ * Batches: commands that were proposed together and are one entry of the log. A log, a disk or a message holds an entry
+ * of hundreds of commands at the same cost as an entry of one. Only the state machine takes them apart.
  *
  * ```
  * the data of a batch, for each of its `count` commands
@@ -19,7 +19,7 @@ import type { Entry } from "./records.ts";
 const LENGTH_BYTES = 4;
 const FIRST_BUFFER_BYTES = 4 * 1024;
 
-/** Puts commands together that are to be one entry. */
+/** Collects the commands of one entry. */
 export class BatchWriter {
   readonly #writer = new ByteWriter(FIRST_BUFFER_BYTES);
   #count = 0;
@@ -31,14 +31,14 @@ export class BatchWriter {
     return this.#end;
   }
 
-  /** Begins a command, which is to be written behind what the writer holds. One that was begun before and has no end is gone. */
+  /** Begins a command, to be written after the writer's content. Drops an earlier one that was never ended. */
   begin(): ByteWriter {
     this.#writer.truncate(this.#end);
     this.#writer.u32(0); // its length, known later
     return this.#writer;
   }
 
-  /** The command is whole. Returns how long it is. */
+  /** Ends the command. Returns its length. */
   end(): number {
     const bytes = this.#writer.length - this.#end - LENGTH_BYTES;
     this.#writer.patchU32(this.#end, bytes);
@@ -47,7 +47,7 @@ export class BatchWriter {
     return bytes;
   }
 
-  /** What the entry has of these commands, in memory of its own. Then there are none here. */
+  /** Hands over these commands as fields of an entry, in memory of their own. The writer is then empty. */
   take(arena: ByteArena): Pick<Entry, "count" | "data"> {
     const count = this.#count;
     // A single command has no length in front: the entry tells it.
@@ -95,7 +95,7 @@ export function singlesOf(entry: Entry): readonly Entry[] {
   for (let place = 0; place < count; place++) {
     cursor.advance();
     const single = { index: index + place, term, kind, data: data.subarray(cursor.start, cursor.end) };
-    // What the headers tell was so when the batch was made: before its first command.
+    // The headers describe the moment when the batch was made: before its first command.
     singles.push(place === 0 && headers !== undefined ? { ...single, headers } : single);
   }
   return singles;

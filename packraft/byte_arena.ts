@@ -1,6 +1,7 @@
 /**
  * Short pieces of bytes that share large buffers: an array of its own costs more than half a microsecond. A buffer
- * lives as long as any of its pieces, so this is for what does not live long, or goes in the order in which it came.
+ * lives as long as any of its pieces, so this is for pieces that are short-lived, or go in the order in which they
+ * came.
  *
  * @module
  */
@@ -15,14 +16,14 @@ export class ByteArena {
   readonly #bufferBytes: number;
   /** None until it is needed: there are many stores that are never asked. */
   #buffer = NO_BYTES;
-  /** Its memory. To ask the array for it is a call into the engine. */
+  /** Its memory. Asking the array for it costs a call into the engine. */
   #memory = NO_BYTES.buffer;
   #used = 0;
 
   /**
    * Takes no memory yet.
    *
-   * @param bufferBytes fewer let go of memory sooner, where somebody keeps one piece for long
+   * @param bufferBytes smaller buffers free memory sooner if somebody keeps one piece for long
    */
   constructor(bufferBytes = BUFFER_BYTES) {
     this.#bufferBytes = bufferBytes;

@@ -8,7 +8,7 @@ import { PackraftError } from "./errors.ts";
 
 // ignoreBOM keeps a leading U+FEFF: without it, decoding would drop it and a round trip would differ.
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-/** A call of the decoder costs several times as much as a loop over so few: ids and hosts are shorter, and ASCII. */
+/** For so few bytes, the decoder costs several times as much as a loop. Ids and hosts are shorter, and ASCII. */
 const SHORT_TEXT_BYTES = 64;
 
 /** A cursor over bytes that it does not own. Byte strings that it returns share that memory. */
@@ -56,7 +56,7 @@ export class ByteReader {
 
   /** A varint of at most 8 bytes and at most 2^53-1, in its shortest form: anything else is an error. */
   varint(): number {
-    // Four bytes make a number that bit operators can hold. What is longer, or wrong, is for the other loop.
+    // Four bytes make a number that bit operators can hold. The other loop handles longer or invalid varints.
     if (this.#end - this.#offset >= 4) {
       const bytes = this.#bytes;
       let at = this.#offset;
@@ -71,7 +71,7 @@ export class ByteReader {
         this.#offset = at;
         return value;
       }
-      // The readings of clocks are so long, and stand in every heartbeat.
+      // Clock readings are this long, and every heartbeat has them.
       let high = 0;
       for (let shift = 0; byte > 0x7f && shift < 28 && at < this.#end; shift += 7) {
         byte = bytes[at++] ?? 0;
@@ -125,7 +125,7 @@ export class ByteReader {
     return length;
   }
 
-  /** UTF-8 text with its length in front. If it is `likely`, that is returned, and no other text made. */
+  /** UTF-8 text with its length in front. If it equals `likely`, returns that and makes no new string. */
   text(maxBytes: number, likely = ""): string {
     const length = this.#length(maxBytes, "text");
     this.#need(length);
@@ -139,7 +139,7 @@ export class ByteReader {
     }
   }
 
-  /** Whether the next bytes are this ASCII text; then they are read. */
+  /** Whether the next bytes are this ASCII text. If so, reads them. */
   #isNext(text: string): boolean {
     const { length } = text;
     for (let i = 0; i < length; i++) {

@@ -41,12 +41,12 @@ export class ByteWriter {
   /** None until something is written: many connections are never answered. */
   #buffer: Uint8Array<ArrayBuffer> = NO_BYTES;
   #length = 0;
-  /** How far may be written without looking further: to the end of the buffer, or to the limit. */
+  /** How far the writer may go without another check: to the end of the buffer, or to the limit. */
   #room = 0;
   #maxBytes: number;
-  /** The same for the whole: a buffer that grew to the limit of each piece only would be copied for each. */
+  /** The limit for the whole. A buffer that grew only to the limit of each piece would be copied for each. */
   readonly #mostBytes: number;
-  /** Where the piece began that the limit holds for. */
+  /** The start of the piece to which the limit applies. */
   #limitedFrom = 0;
   readonly #initialBytes: number;
   /** What {@linkcode ByteWriter.giveBack} brought, for the next time that a buffer is needed. */
@@ -80,7 +80,7 @@ export class ByteWriter {
 
   /**
    * Runs `write`; it is an error if that appends more than `maxBytes`. If it throws, the writer holds what it held
-   * before, and the error is thrown on.
+   * before, and the error is rethrown.
    */
   atMost<T>(maxBytes: number, write: (writer: ByteWriter, value: T) => void, value: T): void {
     const start = this.#length;
@@ -180,7 +180,7 @@ export class ByteWriter {
     this.bytes(encoded);
   }
 
-  /** Ids are short and ASCII and stand in every frame: an encoder and its array for each would cost more. */
+  /** Ids are short, ASCII, and in every frame: an encoder and its array for each would cost more. */
   #shortAscii(text: string, maxBytes: number): boolean {
     if (text.length > maxBytes) return false;
     this.#reserve(1 + text.length);
@@ -232,7 +232,7 @@ export class ByteWriter {
 
   /**
    * Gives the writer memory that it handed over with {@linkcode ByteWriter.take}: nobody may read or write it any
-   * more. It is kept for the next buffer that is needed; the largest one of several, up to a mebibyte.
+   * more. The writer keeps it for its next buffer. If it gets several, it keeps the largest, up to a mebibyte.
    */
   giveBack(taken: Uint8Array<ArrayBuffer>): void {
     const { byteLength } = taken.buffer;

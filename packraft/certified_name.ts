@@ -24,7 +24,7 @@ export function uriOfName({ cluster, node, client = "" }: CertifiedName): string
   return `drafty://${encodeURIComponent(cluster)}/${who}`;
 }
 
-/** The name in a URI; undefined if it is none of drafty's. */
+/** The name in a URI; undefined if it is not a name of drafty. */
 export function nameOfUri(uri: string): CertifiedName | undefined {
   const [, cluster = "", node, client = ""] = URI.exec(uri) ?? [];
   if (cluster === "") return undefined;

@@ -94,7 +94,7 @@ export type DeleteRequest = {
   readonly key: Uint8Array;
 } & SessionFields;
 
-/** Take a snapshot now, on the node that is asked, and remove what of the log it makes superfluous. */
+/** Take a snapshot now, on the node that is asked, and remove the part of the log that it makes superfluous. */
 export type SnapshotRequest = { readonly type: "SnapshotRequest" };
 
 /** Who are the members? Linearizable. */
@@ -138,7 +138,7 @@ export type HelloRequest = {
   readonly token?: string;
 } & ClusterFields;
 
-/** A line typed at the console of this node; an empty one asks for the news. What is switched on is so for this connection. */
+/** A line typed at the console of this node; an empty one asks for the news. Switches apply to this connection. */
 export type ConsoleRequest = {
   readonly type: "ConsoleRequest";
   readonly line: string;
@@ -252,7 +252,7 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
   },
 };
 
-/** For how many requests this one stands, where requests are counted. */
+/** How many requests this one counts as. */
 export function requestCountOf(request: ClientRequest): number {
   return request.type === "PutManyRequest" ? request.pairs.length : 1;
 }

@@ -101,7 +101,7 @@ export type PutResponse = {
   readonly index: number;
 };
 
-/** For each put the index of a PutResponse; 0 if nothing was done for it now. Sent by itself, that put is told why. */
+/** For each put the index of a PutResponse; 0 if nothing was done for it now. Send that put alone to learn why. */
 export type PutManyResponse = {
   readonly type: "PutManyResponse";
   readonly indexes: readonly number[];
@@ -176,13 +176,13 @@ export type ExplainResponse = {
   /** Reads that wait: for a leader to confirm that it leads, and for entries to be applied. */
   readonly readsUnconfirmed: number;
   readonly readsUnapplied: number;
-  /** Of a leader. */
+  /** Only a leader reports these. */
   readonly followers: readonly FollowerReport[];
   /** The node that a leader is handing over to, or 0. */
   readonly transferTo: number;
-  /** Of a node that stands for election. */
+  /** Only a node that stands for election reports these. */
   readonly votes: readonly VoteReport[];
-  /** What people should see to at this node, in words that follow "node 1: ". */
+  /** Problems of this node that need attention, in words that follow "node 1: ". */
   readonly warnings?: readonly string[];
 };
 
@@ -222,12 +222,12 @@ export type QueryResponse = {
   readonly answers: readonly Uint8Array[];
 } & AgeFields;
 
-/** What has happened. One comes at least every few seconds, also if nothing has: a silent node is one that has gone. */
+/** What has happened. One comes at least every few seconds, even if nothing has: a silent node is one that has gone. */
 export type SubscribeResponse = {
   readonly type: "SubscribeResponse";
-  /** Nothing more follows, for whoever asked wanted no more, or the state machine has said its last. */
+  /** Nothing more follows: the client wanted no more, or the state machine has no more to tell. */
   readonly isOver: boolean;
-  /** All that happened up to this entry has been told, with this response; 0 if there is more to tell. */
+  /** With this response, the client has heard everything up to this entry; 0 if there is more to tell. */
   readonly toldUpTo: number;
   readonly news: readonly Uint8Array[];
 };

@@ -10,7 +10,7 @@ export type Crc32 = (bytes: Uint8Array, seed: number) => number;
 /** The platform's own, where a program has offered one. */
 let native: Crc32 | undefined;
 
-/** Below this one table is fastest: a native function has to be called, and seven more tables fetched from memory. */
+/** Below this size one table is fastest: the alternatives call a native function, or fetch seven more tables. */
 const SHORT_BYTES = 64;
 
 /** Eight tables of 256 words let the loop take eight bytes a round: about four times as fast as one byte a round. */
@@ -41,7 +41,7 @@ export function offerNativeCrc32(offered: Crc32): void {
   if ([0, 1, 7, 64, 97].every((length) => isSame(length, 0) && isSame(length, 0xdeadbeef))) native = offered;
 }
 
-/** Byte by byte: to make a DataView would cost more than all the rest of a short message. */
+/** Byte by byte: making a DataView would cost more than all the rest of a short message. */
 function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: number): number {
   const tables = TABLES;
   let crc = ~seed;

@@ -1,7 +1,7 @@
 /**
  * What all errors of drafty have in common, so that a program can tell them apart without reading their sentences: a
  * `code` that is stable, who has to do something about it, and fields for what the error speaks of. The message is one
- * plain line for whoever embeds drafty, and names no command: how to help with which command is for the command line.
+ * plain line for the program that embeds drafty. It names no command: the command line says which command helps.
  *
  * @module
  */
@@ -18,12 +18,12 @@ export type Fault =
   | "cluster"
   /** Whoever sent the bytes. */
   | "sender"
-  /** Nobody who could: drafty, or a state machine, has a bug. */
+  /** Nobody can: drafty, or a state machine, has a bug. */
   | "program";
 
 /** Any error that drafty means to give: all others are bugs. */
 export abstract class DraftyError extends Error {
-  /** What is wrong, in one word that stays what it is. */
+  /** What is wrong, in one word that never changes. */
   abstract readonly code: string;
   /** Who can do something about it. */
   abstract readonly fault: Fault;

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** So many places of removed items may always stay at the front, so that a short queue is not moved each time. */
+/** This many places of removed items may always stay at the front, so that a short queue is not moved each time. */
 const KEPT_GONE = 32;
 
 /** First in, first out. */
@@ -44,7 +44,7 @@ export class Fifo<Item> {
     if (this.length === 0) return undefined;
     const item = this.#items[this.#first];
     this.#items[this.#first++] = undefined; // or its memory would stay
-    // At most as many are moved as have gone since the last time.
+    // This moves at most as many items as have gone since the last move.
     if (this.#first >= KEPT_GONE && this.#first * 2 >= this.#items.length) {
       this.#items = this.#items.slice(this.#first);
       this.#first = 0;

@@ -70,7 +70,7 @@ for (const kind of KINDS) KIND_BY_NUMBER[kind.number] = kind;
 const sharedWriter = new ByteWriter(64 * 1024, MAX_FRAME_BYTES);
 
 /**
- * The frame of a packet, in memory of its own. Who sends thousands a second takes {@linkcode appendPacket}.
+ * The frame of a packet, in memory of its own. To send thousands a second, use {@linkcode appendPacket}.
  * Throws {@linkcode PackraftError} for a value that its schema does not allow, and for a packet that does not fit into a
  * frame.
  */
@@ -81,7 +81,7 @@ export function encodePacket(packet: Packet): Uint8Array<ArrayBuffer> {
 }
 
 /**
- * Puts the frame of a packet behind what the writer holds: many frames become one buffer, without memory of their own
+ * Appends the frame of a packet to the writer: many frames become one buffer, without memory of their own
  * for each. Throws as {@linkcode encodePacket} does: then the writer holds what it held before.
  */
 export function appendPacket(writer: ByteWriter, packet: Packet): void {
@@ -119,8 +119,8 @@ export function checkHeaderStart(bytes: Uint8Array, length: number): void {
 }
 
 /**
- * How long the frame is whose header (all 16 bytes of it) begins at `start`. Throws {@linkcode PackraftError}
- * for a header that is not valid, or of a message of another family than `families`.
+ * The length of the frame whose header (all 16 bytes of it) begins at `start`. Throws {@linkcode PackraftError}
+ * for a header that is not valid, or whose message is not of one of `families`.
  */
 export function frameBytes(
   bytes: Uint8Array,

@@ -1,6 +1,7 @@
 /**
- * Room for what later versions add to log entries and to envelopes: fields that are known by numbers. Who does not know a
- * number skips it. Of an entry he hands it on as it is: an entry must be the same on every disk.
+ * Room for what later versions add to log entries and to envelopes: fields that are known by numbers. A reader skips a
+ * field whose number it does not know. If the field belongs to an entry, the reader hands it on unchanged: an entry
+ * must be the same on every disk.
  *
  * ```
  * each field: varint number, bytes value
@@ -30,7 +31,7 @@ export interface TimeStamp {
 }
 
 const stampWriter = new ByteWriter(32);
-/** There is one for nearly every batch: memory of its own for each would cost more than all else. */
+/** Nearly every batch has a stamp. Separate memory for each would cost more than all the rest. */
 const stamps = new ByteArena();
 
 /** The headers that tell this time. */
@@ -38,7 +39,7 @@ export function encodeTimeStamp({ timeMs, passedMs }: TimeStamp): Uint8Array {
   stampWriter.reset();
   stampWriter.varint(timeMs);
   stampWriter.varint(passedMs);
-  const valueBytes = stampWriter.length; // two integers take 16 at most, and so their length one
+  const valueBytes = stampWriter.length; // two integers take 16 at most, so their length takes one
   const headers = stamps.take(2 + valueBytes);
   headers[0] = TIME;
   headers[1] = valueBytes;
@@ -46,12 +47,15 @@ export function encodeTimeStamp({ timeMs, passedMs }: TimeStamp): Uint8Array {
   return headers;
 }
 
-/** The time that headers tell, if they do. What cannot be read says nothing, on every node alike: it is in the log. */
+/** The time in the headers, if any. Unreadable headers tell none, on every node alike: they are in the log. */
 export function timeStampIn(headers: Uint8Array): TimeStamp | undefined {
   return fieldIn(headers, TIME, (reader) => ({ timeMs: reader.varint(), passedMs: reader.varint() }));
 }
 
-/** To which work a message belongs, for tools that follow it through several nodes. In hex, as W3C's Trace Context has it. */
+/**
+ * The work that a message belongs to, for tools that follow it through several nodes. In hex, as W3C's Trace Context
+ * has it.
+ */
 export interface TraceParent {
   /** 32 digits, the same for all that is done for one request. */
   readonly traceId: string;
@@ -72,7 +76,7 @@ export function encodeTraceParent({ traceId, spanId }: TraceParent): Uint8Array 
   );
 }
 
-/** What the headers of an envelope say of that, if they do. */
+/** The trace parent in the headers of an envelope, if there is one. */
 export function traceParentIn(headers: Uint8Array): TraceParent | undefined {
   return fieldIn(headers, TRACE, (reader) => ({
     traceId: reader.raw(TRACE_ID_BYTES).toHex(),

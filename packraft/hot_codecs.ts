@@ -1,7 +1,7 @@
 /**
  * The envelopes and messages that every write and every read goes through, written out field by field: the same bytes
- * as their schemas make, in a fraction of the time. Why that is so, and what has to hold, says
- * {@linkcode writtenOut}; what a field means says its schema. A message without an entry here is as right, and slower.
+ * as their schemas make, in a fraction of the time. {@linkcode writtenOut} says why, and what has to hold. The schemas
+ * say what the fields mean. A message without an entry here works just as well, only more slowly.
  *
  * @module
  */

@@ -19,7 +19,7 @@ export const MAX_VALUE_BYTES = 1024 * 1024;
 export const MAX_COMMAND_BYTES = 2 * 1024 * 1024;
 /** The longest payload of a log entry: a command, and what surrounds it. */
 export const MAX_ENTRY_DATA_BYTES: number = MAX_COMMAND_BYTES + 128;
-/** The longest headers of a log entry. So many entries as fit into a message must not burst it by them. */
+/** The longest headers of a log entry. Headers must not burst a message that is full of entries. */
 export const MAX_HEADERS_BYTES = 128;
 /** The longest result of a command: it is kept for retries, a thousand of them for each client. */
 export const MAX_RESULT_BYTES = 1024;
@@ -102,7 +102,7 @@ export const MAX_SPACES = 1_000;
 export const MAX_CHECKS = 100;
 /** The most mutations of an atomic. */
 export const MAX_MUTATIONS = 1_000;
-/** Of the checks that failed, so many are told: the result is kept for retries. */
+/** The most failed checks that a result names: the result is kept for retries. */
 export const MAX_FAILED_CHECKS = 32;
 /** The most ranges of one read, and the most that one atomic deletes. */
 export const MAX_RANGES = 10;

@@ -52,9 +52,9 @@ export type PeerEnvelope = {
    */
   readonly host: string;
   readonly peerPort: number;
-  /** The index of the newest configuration that the sender knows to be committed, and that has it there; 0 if none. */
+  /** The index of the newest configuration with this address that the sender knows to be committed; 0 if none. */
   readonly addressIndex: number;
-  /** What else there is to say of the message (`headers.ts`), if anything. */
+  /** Extra fields of the message (`headers.ts`), if anything. */
   readonly headers?: Uint8Array;
 };
 /** The form in bytes of {@linkcode PeerEnvelope}. */
@@ -80,7 +80,7 @@ export const PEER_ENVELOPE: Schema<PeerEnvelope> = withOptional(
 export type ClientEnvelope = {
   /** The sender's name for this request; the response carries it back unchanged. */
   readonly transactionId: string;
-  /** What else there is to say of the message (`headers.ts`), if anything. */
+  /** Extra fields of the message (`headers.ts`), if anything. */
   readonly headers?: Uint8Array;
 };
 /** The form in bytes of {@linkcode ClientEnvelope}. */

@@ -7,13 +7,13 @@ import { MAX_EVENT_KIND_BYTES, MAX_REASON_BYTES } from "./limits.ts";
 import { VOTE_REFUSAL, type VoteRefusal } from "./records.ts";
 import { bool, oneOf, record, type Schema, text, varint } from "./schema.ts";
 
-/** How old what was read may be. */
+/** How old the result of a read may be. */
 export type AgeFields = {
   /** The state is the one right after this entry. */
   readonly appliedIndex: number;
   /** Whether the node has ever had all that was committed, since it started; if not, ageMs is 0 and says nothing. */
   readonly isAgeKnown: boolean;
-  /** Every write that was answered longer than so many milliseconds before the question is in it; 0 if linearizable. */
+  /** The state has every write answered more than this many milliseconds before the question; 0 if linearizable. */
   readonly ageMs: number;
 };
 /** The forms in bytes of {@linkcode AgeFields}. */
@@ -93,7 +93,7 @@ export type EventReport = {
   readonly kind: string;
   /** For people, to be put after "Node 1 ". */
   readonly text: string;
-  /** Of a node that came to lead: for how long it had heard from no leader. Otherwise 0. */
+  /** If the node came to lead: how long it had heard from no leader. Otherwise 0. */
   readonly leaderlessMs: number;
 };
 /** The form in bytes of {@linkcode EventReport}. */
@@ -111,7 +111,10 @@ export type PaceReport = {
   readonly lastedMs: number;
   readonly reads: number;
   readonly writes: number;
-  /** Half of the reads were answered within so many microseconds, and 99 of 100; 0 if there were none. So for writes. */
+  /**
+   * Half of the reads, and 99 of 100, were answered within this many microseconds; 0 if there were none. The same goes
+   * for writes.
+   */
   readonly readP50Us: number;
   readonly readP99Us: number;
   readonly writeP50Us: number;

@@ -3,7 +3,7 @@
  *
  * A frame that lies whole in one piece is decoded where it is. A frame that does not is gathered in a buffer
  * that grows with what has come, never with what a header merely announces: sixteen bytes must not cost 4 MiB. A
- * long one grows in place, and goes back to the system at once when it is done with: left to the garbage collector, the
+ * long one grows in place, and goes back to the system at once after use. Left to the garbage collector, the
  * buffers of some hundred long frames that never ended took 240 MB, most of which the process kept for good.
  *
  * @module
@@ -28,13 +28,13 @@ export interface PacketReaderOptions {
   readonly copiesPackets?: boolean;
 }
 
-/** What is kept of packets may keep a buffer each that others share, so these are small. */
+/** Each packet that is kept may keep a whole shared buffer alive, so these buffers are small. */
 const SHARED_BYTES = 8 * 1024;
 const ALL_FAMILIES = ["peer", "request", "response"] as const;
 /** From this size on, a buffer for an incomplete frame has memory pages of its own. */
 const LONG_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
-/** One for all: to make an error costs more than to read a message, and each one-shot connection closes its reader. */
+/** Shared: making an error costs more than reading a message, and each one-shot connection closes its reader. */
 const CLOSED = new PackraftError("truncated", "the reader was closed");
 
 /**
@@ -54,7 +54,7 @@ const CLOSED = new PackraftError("truncated", "the reader was closed");
 export class PacketReader {
   readonly #maxFrameBytes: number;
   readonly #families: readonly Packet["family"][];
-  /** Where packets are copied to that are to have memory of their own. */
+  /** Holds the copies of packets that need memory of their own. */
   readonly #arena: ByteArena | undefined;
   /** Pieces that came. The first is used up to `#offset`. */
   readonly #pieces = new Fifo<Uint8Array>();
@@ -113,7 +113,7 @@ export class PacketReader {
     throw error;
   }
 
-  /** No more will be read: gives back at once what an incomplete frame takes. */
+  /** No more will be read: gives back at once the memory of an incomplete frame. */
   close(): void {
     this.#die(CLOSED);
   }

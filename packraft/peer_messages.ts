@@ -60,7 +60,7 @@ export type PreVoteResponse = { readonly type: "PreVoteResponse" } & VoteRespons
 /** "Vote for me." The sender stands in `term`. */
 export type RequestVoteRequest = {
   readonly type: "RequestVoteRequest";
-  /** Whether the leader itself has asked the sender to stand: then that it is alive is no reason to refuse. */
+  /** Whether the leader itself has asked the sender to stand: then a living leader is no reason to refuse. */
   readonly isTransfer: boolean;
 } & VoteRequestFields;
 
@@ -107,7 +107,7 @@ export type AppendEntriesResponse = {
   /** The entry that the hash is of: the request's hashIndex, or 0 if the hash is not known (any more, or yet). */
   readonly hashIndex: number;
   readonly stateHash: number;
-  /** What the sender's clock shows, for `currentAtMs` to come back: it counts from a point that only the sender knows. */
+  /** What the sender's clock shows, to come back as `currentAtMs`. Only the sender knows where it counts from. */
   readonly clockMs: number;
 };
 
@@ -139,7 +139,7 @@ export type InstallSnapshotResponse = {
   readonly nextOffset: number;
   /** Whether all of it is durable and in use: the log equals the leader's up to lastIncludedIndex. */
   readonly installed: boolean;
-  /** The newest readRound that the sender has heard from this leader: says that it is not of an earlier life. */
+  /** The newest readRound that the sender has heard from this leader: it shows that this is no earlier life. */
   readonly readRound: number;
 };
 
@@ -147,7 +147,7 @@ export type InstallSnapshotResponse = {
 export type RejoinRequest = {
   readonly type: "RejoinRequest";
   readonly term: number;
-  /** Drawn by chance when the node started: the number of its question, and of the life that is to begin with it. */
+  /** Drawn at random when the node started: the number of its question, and of the life that is to begin with it. */
   readonly round: number;
 };
 
@@ -177,7 +177,7 @@ export type RejoinResponse = {
   readonly configurations: readonly Configuration[];
 };
 
-/** "You have forgotten something: begin anew." From whoever notices it. */
+/** "You have forgotten something: begin anew." Any node that notices sends it. */
 export type LifeNotice = {
   readonly type: "LifeNotice";
   readonly term: number;

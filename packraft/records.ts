@@ -40,11 +40,11 @@ const BATCH_COUNT = varintUpTo(MAX_BATCH_COMMANDS);
 const ENTRY_DATA = bytes({ max: MAX_ENTRY_DATA_BYTES });
 /**
  * One entry of the replicated log. `index` is 1-based. A `noop` carries no data, a `command` what the application
- * encoded, a `configuration` the {@linkcode MEMBERSHIP} of the cluster from this entry on. What else there is to say of it
- * stands in its headers (`headers.ts`); most have none.
+ * encoded, a `configuration` the {@linkcode MEMBERSHIP} of the cluster from this entry on. Extra fields are in its
+ * headers (`headers.ts`); most have none.
  *
  * Commands that a leader proposes together are one entry, a **batch** (`batches.ts`). It takes as many indexes as it has
- * commands, from `index` on. Nobody ever parts it: a log, a disk and a message have all of it or nothing.
+ * commands, from `index` on. Nobody ever splits it: a log, a disk and a message have all of it or nothing.
  */
 export type Entry = {
   readonly index: number;
@@ -101,10 +101,8 @@ export const ENTRY: Schema<Entry> = {
 /** A TCP port, or 0 for none. */
 export const PORT: Schema<number> = varintUpTo(MAX_PORT);
 
-/** The form in bytes of {@linkcode Uint8Array}. */
 /** A key. */
 export const KEY: Schema<Uint8Array> = bytes({ min: MIN_KEY_BYTES, max: MAX_KEY_BYTES });
-/** The form in bytes of {@linkcode Uint8Array}. */
 /** A value. */
 export const VALUE: Schema<Uint8Array> = bytes({ max: MAX_VALUE_BYTES });
 
@@ -128,7 +126,7 @@ export const PAIR: Schema<Pair> = {
 
 /** Another door of a member, on the same host: for Deno KV's clients it is "http". */
 export type Endpoint = {
-  /** What speaks there. Who does not know the name hands the endpoint on as it is. */
+  /** The protocol spoken there. A node that does not know the name hands the endpoint on unchanged. */
   readonly name: string;
   readonly port: number;
 };
@@ -150,7 +148,7 @@ export type Member = {
   readonly role: "voter" | "learner";
   /**
    * Which life the member is in: the index of the entry with which it began, 0 for one that was there when the cluster
-   * was born. What an earlier life says counts no more: it has forgotten something.
+   * was born. What an earlier life says no longer counts: it has forgotten something.
    */
   readonly life: number;
   /** The round of the RejoinRequest with which this life began; 0 if it was born with the cluster, or is to begin. */
@@ -207,14 +205,14 @@ const MEMBERSHIP_FIELDS = {
 export type Membership = {
   readonly clusterUid: string;
   /**
-   * Whether the log says where the members are found. It does from the first time on that somebody registers or moves
+   * Whether the log says where the members are found. It does once somebody registers or moves
    * one; until then the configuration file of each node does.
    */
   readonly hasAddresses: boolean;
   readonly members: readonly Member[];
   /**
-   * The versions of drafty that brought what earlier ones do not understand in a log, the first of them first. So many as
-   * these are the **feature level**: what came later is not in the log yet. A node that knows fewer cannot go on.
+   * The versions of drafty that brought what earlier ones do not understand in a log, the oldest first. Their number is
+   * the **feature level**: what came later is not in the log yet. A node that knows fewer cannot go on.
    */
   readonly levels?: readonly string[];
 };
@@ -226,7 +224,7 @@ export type Configuration = {
   readonly index: number;
   readonly term: number;
 } & Membership;
-/** What a node has that knows of none yet. */
+/** The configuration of a node that knows none yet. */
 export const NO_CONFIGURATION: Configuration = {
   index: 0,
   term: 0,

@@ -45,9 +45,9 @@ export type Shape =
 /** How a value of type `T` is written to and read from bytes. */
 export interface Codec<T> {
   // As properties, not as methods: so the compiler holds a codec to exactly this type, with no field more or less.
-  /** Puts the value behind what the writer holds; throws {@linkcode PackraftError} for one that is not allowed. */
+  /** Appends the value to the writer; throws {@linkcode PackraftError} for one that is not allowed. */
   readonly write: (writer: ByteWriter, value: T) => void;
-  /** Takes a value from where the reader stands; throws {@linkcode PackraftError} for bytes that are none. */
+  /** Takes a value from where the reader stands; throws {@linkcode PackraftError} for bytes that are no such value. */
   readonly read: (reader: ByteReader) => T;
 }
 
@@ -280,7 +280,7 @@ function emptyOf(kind: Shape["kind"] | undefined): unknown {
   return kind === "text" ? "" : kind === "varint" ? 0 : NOTHING;
 }
 
-/** Whether a field that may be absent is. */
+/** Whether an optional field is empty. */
 export function isEmpty(value: unknown): boolean {
   return typeof value === "number" ? value === 0 : (value as ArrayLike<unknown>).length === 0;
 }
@@ -290,9 +290,9 @@ export function isEmpty(value: unknown): boolean {
  * them. That lets an engine compile accesses and calls in place, and is several times as fast; it pays for what stands
  * in every message and entry.
  *
- * `direct` may refuse anything, in any words: what it refuses is done again by `general`, which knows best what is
- * wrong. So errors need no care here, and cannot differ. What `direct` does accept, it must write and read as
- * `general` does: the tests compare the two.
+ * `direct` may refuse anything, in any words: `general` then tries again, and knows best what is wrong. So errors need
+ * no care here, and cannot differ. `direct` must write and read whatever it accepts as `general` does: the tests
+ * compare the two.
  */
 export function writtenOut<T>(general: Codec<T>, direct: Codec<T>): Codec<T> {
   return {

@@ -1,6 +1,6 @@
 /**
  * What clients say to the key-value store beyond `put` and `get`: commands in a SubmitRequest, questions in a
- * QueryRequest, and what is told to one who watches. A command or question begins with the two bytes of its kind
+ * QueryRequest, and the news that a watcher gets. A command or question begins with the two bytes of its kind
  * (`STORE_COMMANDS`, `STORE_QUESTIONS`), then come its fields.
  *
  * Every pair carries its **version**: the index of the entry that wrote it last. It grows with every write, in all of
@@ -48,7 +48,7 @@ export const ENCODING: Schema<Encoding> = oneOf(
 export type EndFields = {
   /** By the wall clock of whoever leads, in ms since 1970. */
   readonly expiresAtMs: number;
-  /** After so much more time that leaders log, whatever clocks say. */
+  /** After this much more logged time, whatever clocks say. */
   readonly ttlMs: number;
   /** With this lease. */
   readonly lease: number;
@@ -104,7 +104,7 @@ export type Mutation = {
     | "sum"
     | "min"
     | "max"
-    /** Set the key that is `key` and behind it the versionstamp of this write, as a part of a tuple (02, 20 digits, 00). */
+    /** Sets `key` with the versionstamp of this write appended, as a part of a tuple (02, 20 digits, 00). */
     | "setVersionstamped";
   readonly key: Uint8Array;
   readonly before: Uint8Array;
@@ -113,7 +113,7 @@ export type Mutation = {
   /** For a sum of V8 numbers: bounds, as V8 numbers of the same kind; empty for none. */
   readonly sumMin: Uint8Array;
   readonly sumMax: Uint8Array;
-  /** Whether a sum that passes a bound is the bound, and no error. */
+  /** Whether a sum that passes a bound stops at the bound, instead of failing. */
   readonly sumClamp: boolean;
 } & EndFields;
 const NO_BYTES = new Uint8Array();
@@ -198,12 +198,11 @@ export type AtomicResult = {
     | "tooManyLeases";
   /** The mutation that was refused, from 0. */
   readonly mutation: number;
-  /** How many pairs that were there are gone. */
+  /** How many existing pairs are gone. */
   readonly deletedCount: number;
   /** After `deleteSome`: whether there are others left in the range. */
   readonly hasMore: boolean;
 };
-/** The form in bytes of {@linkcode AtomicResult}. */
 /** A check that failed. */
 export const FAILED_CHECK: Schema<AtomicResult["failed"][number]> = record({
   check: varint,
@@ -237,7 +236,7 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
 export type StoreCommands = {
   readonly delete: { readonly key: Uint8Array };
   readonly atomic: Atomic;
-  /** A lease of so many ms of time that leaders log. Its id is the index of the SubmitResponse. */
+  /** A lease for this many ms of logged time. Its id is the index of the SubmitResponse. */
   readonly grantLease: { readonly ttlMs: number };
   /** Its time begins anew. */
   readonly renewLease: { readonly lease: number };
@@ -267,7 +266,7 @@ export type Range = {
   /** The first key, and the one after the last; empty: from the first, to the last. */
   readonly from: Uint8Array;
   readonly before: Uint8Array;
-  /** At most so many pairs; 0: all. */
+  /** At most this many pairs; 0: all. */
   readonly limit: number;
   /** The last first. */
   readonly reverse: boolean;
@@ -298,7 +297,7 @@ export type ReadAnswer = {
   readonly pairs: readonly StoredPair[];
   /** How many there were in the range up to here. */
   readonly count: number;
-  /** Whether the range is through, and, if its limit ended it, whether there would have been more. */
+  /** Whether the range is finished and, if its limit ended it, whether it has more pairs. */
   readonly isEnd: boolean;
   readonly hasMore: boolean;
 };
@@ -367,7 +366,6 @@ export type News = {
    */
   readonly goneUpTo: number;
 };
-/** The form in bytes of {@linkcode News}. */
 /** What became of a key. */
 export const CHANGE: Schema<News["changes"][number]> = record({
   kind: oneOf("set", "deleted", "expired"),
