@@ -1,10 +1,10 @@
 /**
  * How old a server's state may be. A stale read asks no other server, so its answer says this age.
  *
- * The promise: if a server says that its state is at most so old, then the state has every write that was answered
- * before that moment. A message does not tell when its leader sent it: it may have waited in the network, or for
- * seconds in front of a process that stood still. So a server trusts only its own clock, and only readings of it that
- * have come back:
+ * The promise: if a server says that its state is at most a certain age, then the state has every write that was
+ * answered before that moment. A message does not tell when its leader sent it: it may have waited in the network, or
+ * for seconds in front of a process that stood still. So a server trusts only its own clock, and only readings of it
+ * that have come back:
  *
  * 1. With each answer to its leader a follower says what its clock shows.
  * 2. The leader sends the newest of these readings back when it is sure that nobody else led at that moment.
@@ -63,7 +63,7 @@ function isConfirmed(state: ServerState, leader: Leader, asker: NodeId, round: n
   return state.rules.mayTellAge(followed, state.quorum);
 }
 
-/** A leader reads its own clock: how old is what it has itself? */
+/** A leader reads its own clock: how old is its own state? */
 export function readOwnClock(state: ServerState, leader: Leader): void {
   noteReading(leader, leader.readings, ownClockMs(state));
   noteCurrent(state, currentAtMs(state, leader, state.id, leader.readings), state.commitIndex);

@@ -19,8 +19,8 @@ import type { NodeId } from "./types.ts";
 /** The most entries in one request; the wire allows no more. */
 const MAX_ENTRIES = 16_384;
 /**
- * Beyond so many requests under way, one more is read from the disk in each turn. To read a whole window at once would hold
- * up everything else; and with a small window a distant follower would never catch up.
+ * With this many requests under way, the leader reads one more from the disk in each turn. Reading a whole window at
+ * once would hold up everything else; and with a small window a distant follower would never catch up.
  */
 const UNLOADED_AT_ONCE = 2;
 

@@ -11,7 +11,7 @@ export class Clocks {
   ranMs = 0;
   /** When it made the newest stamp of its log, or got it, or may have. */
   stampedMs = 0;
-  /** Up to when somebody surely led. */
+  /** The last moment at which somebody surely led. */
   ledUpToMs = 0;
   /** How far the wall clock of each node is ahead of `ranMs`, as it said last. */
   readonly aheadMs = new Map<NodeId, number>();

@@ -46,7 +46,7 @@ export class Configurations {
   /** The newest at or before `commitIndex`. */
   committed(commitIndex: number): Configuration {
     const { newest } = this;
-    // Nearly always, and asked for several times with each message.
+    // This is nearly always so, and each message asks several times.
     if (newest.index <= commitIndex) return newest;
     return this.#all.findLast(({ index }) => index <= commitIndex) ?? this.#all[0] ?? newest;
   }
@@ -93,7 +93,7 @@ export class Configurations {
   }
 }
 
-/** A configuration with the addresses that are known here, if it does not say itself where its members are. */
+/** A configuration with the addresses that are known here, unless it says itself where its members are. */
 export function withAddresses(configuration: Configuration, known: Configuration): Configuration {
   if (configuration.hasAddresses) return configuration;
   const members = configuration.members.map((member) => {

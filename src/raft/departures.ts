@@ -14,7 +14,7 @@ export function maybeLeave(state: ServerState): void {
   if (newest.index > state.commitIndex || memberOf(newest, state.id) !== undefined) return;
   handOverAndLeave(state, state.role, `was removed by entry ${newest.index}`);
   noteRemoved(state, newest.index);
-  tellRemoved(state); // who led knows of all entries that there may be
+  tellRemoved(state); // a leader knows of all entries that there may be
 }
 
 /**

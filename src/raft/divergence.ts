@@ -21,7 +21,7 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
 
-/** So many answers in a row without a hash are no coincidence: fewer than that answer earlier questions. */
+/** This many answers in a row without a hash are no coincidence: fewer may answer earlier questions. */
 const MAX_UNANSWERED = 16;
 
 /** The entry to ask a follower about, or 0 for none. */
@@ -31,8 +31,7 @@ export function hashIndexFor(leader: Leader, { agreesUpTo, differsAt }: StateCom
 }
 
 /**
- * With each heartbeat: what this leader had applied by the last one, a follower will have applied when this one
- * arrives.
+ * Runs with each heartbeat. When it arrives, a follower will have applied what this leader had applied by the last one.
  */
 export function moveHashIndex(state: ServerState, leader: Leader): void {
   leader.hashIndex = leader.nextHashIndex;

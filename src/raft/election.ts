@@ -27,7 +27,7 @@ export function maybeStartElection(state: ServerState): void {
   standForElection(state, "election timeout");
 }
 
-/** For those who {@linkcode mayStand}. */
+/** Only for servers that {@linkcode mayStand}. */
 export function standForElection(state: ServerState, reason: string): void {
   if (state.rules.asksBeforeStanding()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);

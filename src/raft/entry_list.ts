@@ -1,13 +1,13 @@
 /**
  * Entries in a row. Nobody asks for most of them any more: they stay in the log for followers that are behind, until a
- * snapshot stands for them. So the oldest can be *unloaded*. Three numbers remain of such an entry, which is all that
- * Raft decides by: its index, its term and its size. The rest is on the disk.
+ * snapshot stands for them. So the oldest can be *unloaded*. Such an entry keeps only the three numbers that Raft
+ * decides by: its index, its term and its size. The rest is on the disk.
  *
  * @module
  */
 import type { Entry } from "./types.ts";
 
-/** About what a loaded entry takes in memory besides its data. */
+/** About how much memory a loaded entry takes besides its data. */
 export const ENTRY_OVERHEAD_BYTES = 128;
 
 export class EntryList {
@@ -64,7 +64,7 @@ export class EntryList {
     return this.#dataBytes[place] ?? 0;
   }
 
-  /** The place of the entry that has `index`. One of them must. */
+  /** The place of the entry that has `index`. There must be one. */
   placeOf(index: number): number {
     const indexes = this.#indexes;
     // Nearly always it is one of the last. So the search begins there, and goes back in ever longer steps.

@@ -1,7 +1,7 @@
 /**
  * Which indexes an entry takes: one, or as many as a batch has commands.
  *
- * A batch is never parted. It is made once, by the leader of its term, and wherever an entry of this index and term is,
+ * A batch is never split. It is made once, by the leader of its term, and wherever an entry of this index and term is,
  * the whole batch is: in a log, on a disk, in a message. So where logs agree, they agree up to its end, and where they
  * begin to differ, both have an entry that begins there. All indexes that servers tell each other lie between two entries.
  *

@@ -2,7 +2,7 @@
  * What a cluster may have in its log, while its nodes are of different versions.
  *
  * A later version brings commands that an earlier version does not understand. A node of the earlier version would skip
- * them, have another state than the others from then on, and be told that its state is wrong. So the log says which
+ * them, differ from the others from then on, and be told that its state is wrong. So the log says which
  * versions' features it may hold: the **feature level**, a part of the configuration. Each node says with every message
  * which levels it knows. When all members know the next level, the leader puts it into the log, and only then does it
  * accept such commands. Until then any node can go back to the version before. Afterwards a node of that version stops,

@@ -20,7 +20,10 @@ export class RaftLog {
   #entries: EntryList;
   #base: LogPosition;
   #lastIndex: number;
-  /** Of the last entry, and an index from which on all entries are known to have it: most questions are about those. */
+  /**
+   * The term of the last entry, and an index from which all entries are known to have it. Most questions are about
+   * those entries.
+   */
   #lastTerm: number;
   #lastTermFrom: number;
   #durableIndex: number;
@@ -71,7 +74,7 @@ export class RaftLog {
     return this.#isHeld(index) ? this.#entries.at(this.#entries.placeOf(index)) : undefined;
   }
 
-  /** Where the entry begins that has `index`. An index that is not held stays what it is. */
+  /** The start of the entry that has `index`. An index that is not held comes back unchanged. */
   beginningOf(index: number): number {
     return this.#isHeld(index) ? this.#entries.indexAt(this.#entries.placeOf(index)) ?? index : index;
   }
@@ -90,7 +93,7 @@ export class RaftLog {
   }
 
   /**
-   * How far the entries from `from` on reach that fit into `maxBytes` of data, and how many bytes they have. The first
+   * The end of the entries from `from` on that fit into `maxBytes` of data, and how many bytes they have. The first
    * one always fits. All of them are loaded, or none.
    *
    * @throws RangeError for an entry that is not held
@@ -166,8 +169,8 @@ export class RaftLog {
   }
 
   /**
-   * The smallest index after which the entries up to `upTo` have at most `maxBytes` of data: what may be let go of when
-   * that much is to be kept.
+   * The smallest index after which the entries up to `upTo` have at most `maxBytes` of data: to keep that much, the log
+   * may drop the entries up to there.
    */
   indexKeeping(maxBytes: number, upTo: number): number {
     let index = upTo;

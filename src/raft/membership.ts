@@ -25,7 +25,7 @@ import type { AddressBook, Member, MemberChange, NodeId, Obstacle } from "./type
 
 /** Seven, and one that takes the place of another. Each further member makes every write wait for more of them. */
 export const MAX_CLUSTER_MEMBERS = 8;
-/** How long one that has left is told so, in election timeouts. */
+/** How long the leader tells a removed member that it has left, in election timeouts. */
 const FAREWELL_TIMEOUTS = 10;
 
 // ------------------------------------------------------------------------------------------ changes
@@ -139,7 +139,7 @@ function changed(members: readonly Member[], change: MemberChange, index: number
   const others = members.filter(({ id }) => id !== change.id);
   switch (change.kind) {
     case "register":
-      // A life that is to begin: whatever directory it starts with, what it may have been before does not count.
+      // A life that has yet to begin: whatever directory the node starts with, its past does not count.
       return sorted([
         ...members,
         movedTo(change.address, { id: change.id, role: "learner", life: index, admission: 0 }),

@@ -1,5 +1,5 @@
 /**
- * The abstracted server: what Raft decides, without anything that it decides it with.
+ * The abstracted server: what Raft decides, without the means to carry it out.
  *
  * ```ts
  * import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";

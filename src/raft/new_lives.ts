@@ -20,8 +20,8 @@ export function maybeBeginLife(state: ServerState, node: NodeId, round: number):
   if (member === undefined || member.admission === round || whyNotYet(state, state.role) !== undefined) {
     return;
   }
-  // Of two voters the other is no majority, so the entry could never be committed. If the question is an old one, the
-  // entry would shut out for ever a member that is whole.
+  // With two voters, the other one alone is no majority, so the entry could never be committed. If the question is an
+  // old one, the entry would shut out for ever a member that is whole.
   if (state.voters.includes(node) && state.voters.length - 1 < state.quorum) return;
   const { members } = state.configuration;
   const life = state.log.lastIndex + 1;
@@ -41,7 +41,7 @@ export function isNewLife(state: ServerState, node: NodeId, round: number): bool
 }
 
 /**
- * Whether another life of `node` is alive than the one that asks. Somebody may start a second directory under an id
+ * Whether a life of `node` other than the one that asks is alive. Somebody may start a second directory under an id
  * that is in use: that must not end the first.
  */
 export function isElsewhere(state: ServerState, node: NodeId, round: number): boolean {

@@ -23,7 +23,7 @@ import type { PeerMessage } from "../../packraft/mod.ts";
 
 /** Below this any number is believed. */
 const BELIEVED = 2 ** 48;
-/** Beyond, no more than this at once. */
+/** Beyond that, a number may grow by no more than this at once. */
 const STEP = 2 ** 32;
 
 /** The last term, and the index of the last entry: the wire and the disk hold no larger number. */
@@ -41,7 +41,7 @@ export interface OwnNumbers {
   readonly lastLogIndex: number;
 }
 
-/** Which number in `message` no peer can have come to, or undefined if all can be. */
+/** Which number in `message` no peer can have reached, or undefined if all are possible. */
 export function absurdityOf(own: OwnNumbers, message: PeerMessage): string | undefined {
   const ofTerm = termProblem(own, "term", message.term);
   if (ofTerm !== undefined) return ofTerm;

@@ -29,11 +29,11 @@ export interface RaftOptions {
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
   /**
-   * What the others see this server's clock show at its start. Draw it anew for each life: by it a server recognizes an
-   * answer to a question of an earlier life.
+   * What the others see this server's clock show at its start. Draw it anew for each life: it lets a server recognize
+   * an answer to a question of an earlier life.
    */
   readonly clockOrigin: number;
-  /** Even numbers in [0, 1), from a seeded generator: the server's only source of chance. */
+  /** Uniform numbers in [0, 1), from a seeded generator: the server's only source of chance. */
   readonly random: () => number;
   /**
    * Draws what tells this cluster from all others. The first leader calls it, once. Without it the cluster has no uid.
@@ -45,6 +45,6 @@ export interface RaftOptions {
   readonly levels?: readonly string[];
   /** An operator says that nodes that do not answer have no past either. This counts until somebody knows better. */
   readonly isNewCluster?: boolean;
-  /** The decisions of Figure 2. Only the simulator ever passes others than `RAFT_RULES`. */
+  /** The decisions of Figure 2. Only the simulator ever passes rules other than `RAFT_RULES`. */
   readonly rules?: Rules;
 }

@@ -42,7 +42,7 @@ export class Outbox {
   #promised: Promised[] = [];
   #hardState: HardState | undefined;
   #entries: Entry[] = [];
-  /** What the disk remembers to be committed, or will with what was handed out. */
+  /** The commit index that the disk has, or will have after the writes that were handed out. */
   #recordedCommit: number;
   #accepted: Accepted[] = [];
   #reads: number[] = [];
@@ -174,8 +174,8 @@ export class Outbox {
   }
 
   /**
-   * Hands out all that was collected. Entries up to `commitIndex` are committed, which is written in front of what there
-   * is to write; with `isCommitDue` also by itself.
+   * Hands out all that was collected. Entries up to `commitIndex` are committed. That index goes in front of any other
+   * write; with `isCommitDue` it is written even alone.
    */
   take(committed: readonly Entry[], commitIndex: number, isCommitDue: boolean): Ready {
     const ready: Ready = {
@@ -229,7 +229,7 @@ export class Outbox {
 
 /**
  * Most turns leave nearly all lists empty: one for all of them costs less than eight new ones each time. It is not
- * frozen, because to walk a frozen list takes several times as long.
+ * frozen, because walking a frozen list takes several times as long.
  */
 const NONE: never[] = [];
 

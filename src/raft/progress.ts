@@ -39,7 +39,7 @@ export interface Progress {
   askedMs: number;
   /** When it was last sent entries from the disk. */
   unloadedSentMs: number;
-  /** Of its clock. */
+  /** The readings of its clock. */
   readonly readings: Readings;
   /**
    * Answers to requests of earlier rounds do not count. They may come from an earlier life of a follower that has begun
@@ -51,9 +51,9 @@ export interface Progress {
    * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
    */
   doubt: { readonly round: number; readonly matchIndex: number } | undefined;
-  /** Of a learner: what it has to have for the present round of catching up, and when that began. */
+  /** For a learner: the index that it must reach in the present round of catching up, and when that round began. */
   catchUp: { upTo: number; beganMs: number };
-  /** Of one that is no member any more: how long it is still told so. */
+  /** For a removed member: until when the leader still tells it so. */
   leavesMs: number | undefined;
   readonly state: StateComparison;
 }
@@ -71,7 +71,7 @@ export interface StateComparison {
   differsAt: number;
   /** How many answers in a row did not have the hash that was asked for. */
   unanswered: number;
-  /** Set when it is certain that it is the follower whose state is wrong, and first after which entry. */
+  /** Set when it is certain that the follower's state is the wrong one: the first entry after which it is. */
   divergesAt: number;
 }
 
@@ -83,9 +83,12 @@ export interface SnapshotTransfer {
   offset: number;
   /** When the piece at `offset` was sent, or undefined if it is to be. */
   sentMs: number | undefined;
-  /** How long its answer is waited for: longer each time, for the link may just be slow. */
+  /** How long the leader waits for its answer: longer each time, because the link may just be slow. */
   waitMs: number;
-  /** The most that it ever had, and since when. One without room begins again and again: that is no progress. */
+  /**
+   * The highest offset that it ever had, and since when. A follower without room restarts again and again: that is no
+   * progress.
+   */
   highestOffset: number;
   progressMs: number;
 }
@@ -162,7 +165,7 @@ export function maySendEntries(
   }
 }
 
-/** Notes that entries up to `lastIndex` have been sent, with so many bytes of data. */
+/** Notes that entries up to `lastIndex` have been sent, with this many bytes of data. */
 export function noteSent(progress: Progress, lastIndex: number, bytes: number): void {
   if (progress.mode === "probe") {
     progress.probeSent = true;

@@ -19,7 +19,7 @@ import type { ConfirmedRead, Follower, Leader, Read } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
 
-/** A client of this server reads; `isForAny` if it need not be the leader that serves it. */
+/** A client of this server reads; `isForAny` if a follower may serve it too. */
 export function handleRead(state: ServerState, token: number, isForAny: boolean): void {
   const { role } = state;
   if (role.name === "leader") role.reads.waiting.push({ token });
@@ -137,7 +137,7 @@ export function handleReadIndexResponse(state: ServerState, from: NodeId, respon
 
 // --------------------------------------------------------------------------------------------- both
 
-/** Answers what can be; returns the rest. */
+/** Answers the reads that can be answered; returns the rest. */
 function answerConfirmed(state: ServerState, confirmed: ConfirmedRead[]): ConfirmedRead[] {
   if (confirmed.length === 0) return confirmed;
   const isReady = (read: ConfirmedRead) => state.rules.mayAnswerRead(state.lastApplied, read.readIndex);

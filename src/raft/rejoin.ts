@@ -1,6 +1,6 @@
 /**
- * How a server comes back that may have forgotten something. Its disk was damaged, replaced, copied or put back, or the
- * others know of a later life of it.
+ * How a server comes back when it may have forgotten something. Its disk was damaged, replaced, copied or put back, or
+ * the others know of a later life of it.
  *
  * Such a server must not act on a memory with holes. It could vote a second time in a term, or help to elect a leader
  * that lacks an entry which it once acknowledged. So it takes no part, and asks the others to let it begin anew, with a
@@ -33,9 +33,9 @@
  *   all have answered. If too few of them are whole to go on without it, it accepts its files as they are, in a term in
  *   which it can have promised nothing. It may have acknowledged entries that it lacks. But every server that has such
  *   an entry has told where its log ends. The log with the latest end has every committed entry that any of them has,
- *   for it is a part of the log of a leader. So the server owes that end (`owedEnd`, durable). Until its own log has
- *   come there, it does not stand, and it votes for nobody whose log ends before it. The same holds for the directory
- *   of an earlier life: it goes on in the newest life that is known.
+ *   because it is a part of the log of a leader. So the server owes that end (`owedEnd`, durable). Until its own log
+ *   has come there, it does not stand, and it votes for nobody whose log ends before it. The same holds for the
+ *   directory of an earlier life: it goes on in the newest life that is known.
  *
  * Such a server may not know who "all others" are. Members have come and gone since its files were written, or since
  * somebody wrote its configuration file. So each answer names the members that the answering server knows, and the
@@ -57,7 +57,7 @@ import type { Configuration, LogPosition, Memory, NodeId, PeerMessage, RaftEvent
 
 /** A cluster has a few members, and anyone may claim to be one. */
 const MAX_HEARD = 16;
-/** For how many election timeouts another life of this node must be alive until it is certain that two run at once. */
+/** For how many election timeouts another life of this node must be alive to prove that two run at once. */
 const ELSEWHERE_TIMEOUTS = 10;
 /** For how many election timeouts the server waits for nodes that have spoken and are no members as far as it knows. */
 const HEARD_TIMEOUTS = 10;
@@ -93,7 +93,7 @@ export const REJOIN_REASONS = {
 
 /**
  * Asks again: messages get lost, and people start servers at different times. Servers that have answered are asked too,
- * for they may know of other members by now, and one of them may lead.
+ * because they may know of other members by now, and one of them may lead.
  */
 export function askAgain(state: ServerState): void {
   if (state.role.name !== "rejoining" || state.nowMs < state.role.askDueMs) return;
@@ -105,7 +105,7 @@ export function askAgain(state: ServerState): void {
   for (const to of new Set([...asked, ...role.heard])) {
     state.outbox.send({ to, message: { type: "RejoinRequest", term: state.currentTerm, round: role.round } });
   }
-  maybeRejoin(state, role); // alone there is nobody whose answer would do
+  maybeRejoin(state, role); // a lone server has nobody whose answer would do
 }
 
 /**
@@ -122,7 +122,7 @@ function noteHeard({ heard }: Rejoining, from: NodeId): void {
   if (heard.size < MAX_HEARD) heard.add(from);
 }
 
-/** Whether a node speaks to this server that may know of a past in which this server had other members. */
+/** Whether this server hears from a node that may know of a past with other members. */
 function isSpokenTo({ heard, answers }: Rejoining): boolean {
   return [...heard].some((node) => answers.get(node)?.memory !== "new");
 }
@@ -343,7 +343,7 @@ function rejoin(state: ServerState, term: number, reason: string, owedEnd?: LogP
   }
   becomeFollower(state, term, 0, reason);
   state.outbox.tell({ kind: "rejoined", term });
-  // Alone there is nobody to wait for.
+  // A lone voter has nobody to wait for.
   if (state.isVoter && state.voters.length === 1) state.electionDeadlineMs = state.nowMs;
 }
 

@@ -20,7 +20,7 @@ import { takeStamp } from "./time_stamps.ts";
 import { appendNoop, becomeFollower, noteLeader } from "./transitions.ts";
 import type { Entry, NodeId, Proposal, RaftEvent } from "./types.ts";
 
-/** For how many election timeouts a leader must contradict a committed entry until it is certain that it means it. */
+/** For how many election timeouts a leader must contradict a committed entry to prove that it means it. */
 const CONTRADICTED_TIMEOUTS = 10;
 
 // --------------------------------------------------------------------------------------- the leader
@@ -52,7 +52,7 @@ export function handlePropose(state: ServerState, proposals: readonly Proposal[]
   }
 }
 
-/** Field by field: an object that is spread into another costs several times as much. */
+/** Field by field: spreading one object into another costs several times as much. */
 function entryOf(
   index: number,
   term: number,
@@ -77,7 +77,8 @@ export function handleLogTime(state: ServerState): void {
 
 /**
  * Steps down when no quorum has been heard from: another leader serves the clients better (thesis, 6.2). Silence counts
- * from the question. A leader at rest asks seldom, and from the last answer a short stall would be enough to depose it.
+ * from the question. An idle leader seldom asks: if silence counted from the last answer, a short stall could depose
+ * it.
  */
 export function checkQuorum(state: ServerState, leader: Leader): void {
   const since = state.nowMs - state.options.electionTimeoutMs.max;
@@ -158,7 +159,7 @@ function maybeBackUp(state: ServerState, progress: Progress, response: AppendEnt
 
 // ------------------------------------------------------------------------------------- the follower
 
-/** Takes entries from a leader, or says from where on they do not fit. The term is currentTerm or past. */
+/** Takes entries from a leader, or says where they stop fitting. The term is currentTerm or past. */
 export function handleAppendEntriesRequest(
   state: ServerState,
   from: NodeId,
@@ -228,7 +229,7 @@ function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]):
     const ownTerm = state.log.termAt(entry.index);
     return ownTerm === undefined || state.rules.conflicts(ownTerm, entry.term);
   });
-  const first = firstNew < 0 ? undefined : entries[firstNew]; // to look for place -1 is very slow
+  const first = firstNew < 0 ? undefined : entries[firstNew]; // looking up place -1 is very slow
   if (first === undefined) return true;
   if (state.log.beginningOf(first.index) !== first.index) {
     state.outbox.tellIgnored(

@@ -16,7 +16,7 @@ export interface Follower {
   heardMs: number;
   /** Whether it got more time since then, because this server stood still. */
   hasWaited: boolean;
-  /** The committed entry in whose place the leader has another one, and since when the leader says so. */
+  /** The committed entry that the leader's log contradicts, and since when the leader has said so. */
   contradiction: { readonly index: number; readonly sinceMs: number } | undefined;
   readonly reads: FollowerReads;
 }
@@ -62,16 +62,13 @@ export interface Leader {
   readonly termStartIndex: number;
   heartbeatDueMs: number;
   readonly reads: LeaderReads;
-  /** Of its own clock. */
+  /** The readings of its own clock. */
   readonly readings: Readings;
   /** Set while it hands over. */
   transfer: LeaderTransfer | undefined;
   /** The leader asks its followers for the hash of their states after this entry. */
   hashIndex: number;
-  /**
-   * The entry to ask about next: what this leader had applied at the last heartbeat, followers will have applied by
-   * then.
-   */
+  /** The entry to ask about next: by then, followers will have applied what this leader had at the last heartbeat. */
   nextHashIndex: number;
 }
 
@@ -79,7 +76,7 @@ export interface Leader {
 export interface LeaderTransfer {
   readonly to: NodeId;
   readonly deadlineMs: number;
-  /** Who waits to be told. */
+  /** The tokens of the requests that wait for the outcome. */
   readonly tokens: number[];
   /** When the other was last told to stand. */
   sentMs: number;
@@ -124,7 +121,7 @@ export interface Rejoining {
   askDueMs: number;
   /** The leader that says that another life of this node is alive, and since when it does. */
   elsewhere: { readonly saidBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
-  /** Since when too few of the others remember anything. */
+  /** Since when too few of the others have remembered anything. */
   hopelessSinceMs: number | undefined;
   /** What people were last told of its progress, for each kind of event. */
   readonly told: Map<RaftEvent["kind"], string>;

@@ -1,7 +1,7 @@
 /**
  * The decisions of Raft on one page: Figure 2 of the paper ("In Search of an Understandable Consensus
  * Algorithm", Ongaro and Ousterhout, extended version) as pure functions. The handlers decide *when* to ask;
- * each answer is here, with the section that states it. Whoever wants to know what Raft is reads this file.
+ * each answer is here, with the section that states it. To learn what Raft is, read this file.
  *
  * They stand behind an interface because the simulator has to prove that it finds bugs. It passes a copy with one rule
  * wrong, and must notice (`src/sim/mutants`). Nothing else ever passes another copy.
@@ -99,7 +99,7 @@ export const RAFT_RULES: Rules = {
   /** A server takes an absurd number for a damaged one: once taken over, it could not be taken back (`numbers.ts`). */
   isBelievable,
 
-  /** Whoever meets a larger term takes it and follows (section 5.1). */
+  /** A server that meets a larger term takes it and follows (section 5.1). */
   adoptsTerm: (messageTerm, currentTerm) => messageTerm > currentTerm,
 
   /** In a new term no vote has been given yet (section 5.1). */
@@ -114,8 +114,10 @@ export const RAFT_RULES: Rules = {
   /** The consistency check: the entry before the new ones is there, with the same term (section 5.3). */
   prevMatches: (ownTerm, prevLogTerm) => ownTerm === prevLogTerm,
 
-  /** An entry conflicts with a new one at its index when their terms differ; only then is it removed,
-   * for a delayed request must not remove what a later one has appended (section 5.3, Figure 2). */
+  /**
+   * An entry conflicts with a new one at its index when their terms differ; only then is it removed,
+   * because a delayed request must not remove what a later one has appended (section 5.3, Figure 2).
+   */
   conflicts: (ownTerm, entryTerm) => ownTerm !== entryTerm,
 
   /** The entry immediately before the ones that are sent (section 5.3). */
@@ -149,7 +151,7 @@ export const RAFT_RULES: Rules = {
   /** Only entries of the leader's own term are committed by counting replicas (section 5.4.2, Figure 8). */
   mayCommit: (entryTerm, currentTerm) => entryTerm === currentTerm,
 
-  /** A new leader does not know what is committed before an entry of its own term is (section 8). */
+  /** A new leader does not know what is committed until an entry of its own term is (section 8). */
   mayServeReads: (commitIndex, termStartIndex) => commitIndex >= termStartIndex,
 
   /** A leader may have been deposed without knowing: it asks a quorum before it answers (section 8). */
@@ -170,7 +172,7 @@ export const RAFT_RULES: Rules = {
   /** The time is what the clocks of a quorum have reached: a single wrong clock moves nothing (`time_stamps.ts`). */
   reachedTime: reachedBy,
 
-  /** A stamp does not count time again that the stamp before it has counted. */
+  /** A stamp does not count the time that the stamp before it has already counted. */
   countsTimeFrom: (toldMs) => toldMs,
 
   /** The newest configuration in the log counts, committed or not (section 6; thesis, 4.1). */

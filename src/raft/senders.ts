@@ -9,7 +9,7 @@ import type { NodeId, PeerMessage } from "./types.ts";
 
 /**
  * Why this server does not take a message from a sender that is no member as far as it knows. The sender may be a
- * leader of whose joining this server has not heard, so it is believed. But not while another leader is alive: nodes
+ * leader that joined without this server's knowledge, so it is believed. But not while another leader is alive: nodes
  * that do not belong to a cluster must not disturb it while it works. The handlers judge the requests of candidates.
  */
 export function whyStrange(state: ServerState, from: NodeId, message: PeerMessage): string | undefined {
@@ -18,7 +18,7 @@ export function whyStrange(state: ServerState, from: NodeId, message: PeerMessag
   return "it is no member, and a leader is alive";
 }
 
-/** Whether `node` is a member, was one not long ago, is told that it is none any more, or leads a server that never knew it. */
+/** Whether `node` is a member, was one lately, is being told that it has left, or leads a server that never knew it. */
 export function isKnown(state: ServerState, node: NodeId): boolean {
   const { configurations, role } = state;
   return configurations.addressOf(node) !== undefined ||

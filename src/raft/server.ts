@@ -99,9 +99,9 @@ export class RaftServer {
   readonly #state: ServerState;
   /** The replica's clock when it was told last. */
   #clockMs: number;
-  /** The same of the clock that ages are told by. */
+  /** The same for the clock that measures ages. */
   #steadyMs: number;
-  /** The last look, which stays right until something is done: several look after each turn. */
+  /** The last view. It stays right until something is done, and several callers ask after each turn. */
   #view: RaftView | undefined;
 
   /**
@@ -115,7 +115,7 @@ export class RaftServer {
     this.#state.resetElectionTimer();
     const { memory } = recovered;
     if (memory !== "whole") becomeRejoining(this.#state, memory, REJOIN_REASONS[memory]);
-    // Alone there is nobody to wait for.
+    // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;
   }
 
@@ -220,7 +220,7 @@ export class RaftServer {
     return this.#state.committedConfiguration;
   }
 
-  /** A follower will want the entries after this one, also if a snapshot stands for them; else `Infinity`. */
+  /** A follower will want the entries after this one, even if a snapshot stands for them; else `Infinity`. */
   get wantedAfter(): number {
     return wantedAfter(this.#state);
   }
@@ -232,11 +232,11 @@ export class RaftServer {
   }
 
   /**
-   * Where the others are to look for this server, which hears what is sent to an address if `isHeardAt` says so, and the
-   * index of the configuration that has it there; undefined if none names it. If the server listens at the address in its log, it is sure of it,
-   * committed or not: after a restart it cannot know how much of its log is committed. If it listens elsewhere, it is
-   * not sure, and says so with index 0. An entry that it lacks may have told it to move, and it must not mislead
-   * servers that have this entry.
+   * Where the others are to look for this server, and the index of the configuration that has it there; undefined if
+   * none names it. `isHeardAt` says whether the server hears what is sent to an address. If the server listens at the
+   * address in its log, it is sure of it, committed or not: after a restart it cannot know how much of its log is
+   * committed. If it listens elsewhere, it is not sure, and says so with index 0. An entry that it lacks may have told
+   * it to move, and it must not mislead servers that have this entry.
    */
   claimedAddress(
     isHeardAt: (address: MemberAddress) => boolean,

@@ -31,7 +31,7 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
   const term = state.log.termAt(index);
   if (term === undefined || index > state.lastApplied || index <= state.snapshot.index) return;
   state.snapshot = { index, term };
-  // What it stands for is durable with it, also where the entries themselves still wait for room on the disk.
+  // The snapshot makes its entries durable, even where the entries themselves still wait for room on the disk.
   state.log.markDurable(index);
   state.log.compact(Math.min(
     state.log.indexKeeping(state.options.keptLogBytes, index),
@@ -40,7 +40,7 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
   state.configurations.compact(state.log.base.index);
 }
 
-/** The disk no longer gives the entries up to `upTo`. Who lacks those that the snapshot stands for is sent that. */
+/** The disk no longer gives the entries up to `upTo`. Followers get the snapshot for those that it stands for. */
 export function handleEntriesUnreadable(state: ServerState, upTo: number): void {
   state.log.compact(Math.min(upTo, state.snapshot.index));
   state.configurations.compact(state.log.base.index);
@@ -79,7 +79,7 @@ const LONGEST_WAIT_TIMEOUTS = 10;
 
 // --------------------------------------------------------------------------------------- the leader
 
-/** Sends the snapshot to those who lack what the log no longer holds, one piece at a time. */
+/** Sends the snapshot to followers that lack what the log no longer holds, one piece at a time. */
 export function flushSnapshots(state: ServerState): void {
   if (state.role.name !== "leader") return;
   for (const [to, progress] of state.role.progress) {

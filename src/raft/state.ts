@@ -52,7 +52,7 @@ export class ServerState {
   readonly levels = new Map<NodeId, number>();
   /** The newest round that the leader of currentTerm has named, in this life. */
   heardRound = 0;
-  /** Who waits to hear that the node to which this one handed over leads. */
+  /** The tokens of requests that wait to hear that this node's successor leads. */
   transferTokens: number[] = [];
   /** Whether this server yielded to another candidate the last time that one stood. */
   hasYielded = false;
@@ -69,9 +69,9 @@ export class ServerState {
   waitsInDebt = 0;
   /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
   isVouchedFor = false;
-  /** Since the start of this life, by the clock that ages are told by (`ages.ts`). */
+  /** Since the start of this life, by the clock that measures ages (`ages.ts`). */
   steadyMs = 0;
-  /** All writes that were answered before the clock showed this are applied here; undefined if that never was so. */
+  /** All writes that were answered before the clock showed this are applied here; undefined if that was never so. */
   currentMs: number | undefined;
   /** `currentMs` becomes `sinceMs` as soon as `upTo` is applied. */
   applying: { readonly upTo: number; readonly sinceMs: number } | undefined;
@@ -131,7 +131,7 @@ export class ServerState {
     return this.isCounted(this.id);
   }
 
-  /** Whether the word of `node` counts. */
+  /** Whether the votes and answers of `node` count. */
   isCounted(node: NodeId): boolean {
     return this.rules.counts(memberOf(this.configuration, node)?.role);
   }
@@ -266,7 +266,7 @@ export class ServerState {
     return this.rules.keepsLog(this.log.termAt(index), term);
   }
 
-  /** Replaces the log up to `position`, or all of it if it does not contain that, by a snapshot. */
+  /** Replaces the log up to `position` by a snapshot; the whole log, if it does not contain that position. */
   installSnapshot(position: LogPosition, configuration: Configuration): void {
     const { index } = this.configurations.newest;
     if (this.keepsLog(position)) {

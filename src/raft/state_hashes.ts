@@ -9,16 +9,16 @@ const KEPT = 65_536;
 
 export class StateHashes {
   #hashes = new Uint32Array(256);
-  /** The hash after the entry at `#after + 1` and all up to `#upTo` are known. */
+  /** The hashes after the entries from `#after + 1` to `#upTo` are known. */
   #after = 0;
   #upTo = 0;
 
-  /** The lowest index whose hash is not known any more. */
+  /** The highest index whose hash is not known any more. */
   get after(): number {
     return this.#after;
   }
 
-  /** Notes the hash after the entry at `index`. One that does not follow the last begins anew. */
+  /** Notes the hash after the entry at `index`. If it does not follow the last one, the list begins anew. */
   note(index: number, hash: number): void {
     if (index !== this.#upTo + 1) this.#after = index - 1;
     if (index - this.#after > this.#hashes.length) this.#grow();

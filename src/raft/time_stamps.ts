@@ -7,10 +7,10 @@
  * expires, for ever, since time does not go back (`src/machine/replicated_state.ts` sees to that). While too few clocks
  * are known, the log gets no time of day.
  *
- * **How much time has passed** counts only while somebody leads, by clocks that nobody sets: what ends after so many
- * seconds must not end before its holder could have asked for more. Each stamp says how much time has passed since the
- * one before, so that no leader needs to know the sum. A new leader adds only what it can vouch for: the time from when
- * it got the newest stamp to when it last heard its leader. That is never more than has passed.
+ * **How much time has passed** counts only while somebody leads, by clocks that nobody sets: what ends after some
+ * number of seconds must not end before its holder could have asked for more. Each stamp says how much time has passed
+ * since the one before, so that no leader needs to know the sum. A new leader adds only what it can vouch for: the time
+ * from when it got the newest stamp to when it last heard its leader. That is never more than has passed.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export function takeStamp(state: ServerState): { readonly headers?: Uint8Array }
   return { headers: encodeTimeStamp(stamp) };
 }
 
-/** The first stamp of a leader: nobody led since it heard the one before. */
+/** The first stamp of a leader: nobody has led since it heard the leader before it. */
 export function takeFirstStamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimeStamp } } = state;
   const passedMs = Math.floor(Math.max(0, clocks.ledUpToMs - clocks.stampedMs));

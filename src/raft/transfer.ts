@@ -40,7 +40,7 @@ export function handleLeadershipRequest(
   state.outbox.tellIgnored(from, request.type, reason ?? "");
 }
 
-/** Why `target` cannot be handed the leadership. */
+/** Why `target` cannot take over the leadership. */
 function obstacleTo(
   state: ServerState,
   role: Leader,
@@ -71,7 +71,7 @@ function beginTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTran
   return role.transfer;
 }
 
-/** Tells the successor to stand as soon as it has everything; again with each heartbeat, for messages get lost. */
+/** Tells the successor to stand as soon as it has everything; again with each heartbeat, since messages get lost. */
 export function flushTransfer(state: ServerState): void {
   if (state.role.name !== "leader" || state.role.transfer === undefined) return;
   const { transfer, progress } = state.role;

@@ -139,7 +139,7 @@ function refuseReads(state: ServerState, next: Role["name"]): void {
   }
 }
 
-/** There is a leader after a transfer: whoever waits for it is told which. */
+/** There is a leader after a transfer: the requests that wait for it learn which. */
 function endTransfer(state: ServerState, leader: NodeId): void {
   for (const token of state.transferTokens) state.outbox.transferred({ token, leader });
   state.transferTokens = [];

@@ -49,7 +49,7 @@ export interface HardState {
   readonly life?: number;
   /**
    * The files may be older than what the node promised, and another node had this entry. So the node votes for nobody
-   * who lacks it. Absent if that never was so in this life.
+   * who lacks it. Absent if that has never been so in this life.
    */
   readonly owedEnd?: LogPosition;
 }
@@ -88,7 +88,7 @@ export type MemberChange =
 /** What recovery found on the disk. */
 export interface Recovered {
   readonly hardState: HardState;
-  /** What the state machine stands at already: 0 and 0, or the snapshot that it was restored from. */
+  /** The position that the state machine has already reached: 0 and 0, or the snapshot that it was restored from. */
   readonly snapshot: LogPosition;
   /** The place right before the first of `entries`: not after the snapshot. */
   readonly base: LogPosition;
@@ -109,7 +109,7 @@ export const NOTHING_RECOVERED: Recovered = {
   memory: "whole",
 };
 
-/** A client's wish, by a token of the replica's that comes back with the outcome. */
+/** A client's wish, with a token from the replica that comes back with the outcome. */
 export interface Proposal {
   readonly token: number;
   /** How many commands `data` has, if it is a batch. */
@@ -155,8 +155,8 @@ export type Input =
   /**
    * Time has passed. One of these may follow any other input; no other input carries a time. Elections go by `nowMs`.
    * The age of a state goes by `steadyMs`, from a clock that goes on while the process or the machine stands still;
-   * without it, `nowMs` has to come from such a clock. For `stoodStillMs` of the time that has passed this server did
-   * not run though it had asked to: this part counts for nobody's silence. `wallMs` is the time of day, which may be
+   * without it, `nowMs` has to come from such a clock. `stoodStillMs` is the part of the time in which this server did
+   * not run, though it had asked to. That part counts as nobody's silence. `wallMs` is the time of day, which may be
    * wrong.
    */
   | {
@@ -177,7 +177,7 @@ export type Input =
   | { readonly kind: "snapshotTaken"; readonly index: number }
   /** Unloaded entries up to this one could not be read from the disk. Their message was not sent. */
   | { readonly kind: "entriesUnreadable"; readonly upTo: number }
-  /** Of the snapshot that `from` sends, so many bytes have arrived. */
+  /** So far, this many bytes of the snapshot from `from` have arrived. */
   | {
     readonly kind: "chunkStored";
     readonly from: NodeId;
@@ -214,7 +214,7 @@ export interface Outgoing {
   readonly to: NodeId;
   readonly message: PeerMessage;
   /**
-   * Set for an AppendEntriesRequest whose entries are not in memory. Whoever sends it reads those after its `prevLogIndex`,
+   * Set for an AppendEntriesRequest whose entries are not in memory. The sender reads those after its `prevLogIndex`,
    * up to this one, from the disk, and puts them in.
    */
   readonly unloadedUpTo?: number;
@@ -230,7 +230,7 @@ export interface Accepted {
   readonly term: number;
 }
 
-/** What exactly is in the way of what an operator wishes. */
+/** What exactly stands in the way of an operator's wish. */
 export type RefusalCode =
   | "alreadyMember"
   | "tooManyMembers"
@@ -271,7 +271,7 @@ export interface Refused {
     | "leadershipLost"
     /** The leader is handing over and takes no proposals meanwhile. */
     | "handingOver"
-    /** It makes no sense, and will make none however often it is asked for. */
+    /** The request makes no sense, and asking again will not change that. */
     | "badRequest"
     /** It has to wait for something that is under way, and may be asked for again in a moment. */
     | "busy"
@@ -290,7 +290,7 @@ export interface Transferred {
   readonly leader: NodeId;
 }
 
-/** A piece of the newest snapshot that a follower is to be sent: an InstallSnapshotRequest to be made of it. */
+/** A piece of the newest snapshot for a follower, to be sent as an InstallSnapshotRequest. */
 export interface ChunkToSend {
   readonly to: NodeId;
   /** The leader's term. */
@@ -336,7 +336,7 @@ export type RaftEvent =
   | { readonly kind: "snapshotInstalled"; readonly from: NodeId; readonly index: number }
   | { readonly kind: "rejoinAsks"; readonly memory: Memory; readonly silent: readonly NodeId[] }
   | { readonly kind: "rejoined"; readonly term: number }
-  /** It waits for an operator: it is no member, as the others have it. */
+  /** It waits for an operator: it is no member, according to the others. */
   | { readonly kind: "notRegistered"; readonly members: readonly NodeId[] }
   /** There is no next term, or no next entry: the numbers have come to their end. */
   | { readonly kind: "atEnd"; readonly what: "term" | "entry" }
