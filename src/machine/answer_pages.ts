@@ -11,8 +11,8 @@ const ITEM_BYTES = 8;
 
 /**
  * Stands among the answers of a state machine where it has looked for a while and found nothing. The node then does other
- * things before it looks on: a million expired pairs would stop it for a third of a second. It is told from an empty
- * answer by being this very object.
+ * things before the search goes on: a million expired pairs would stop it for a third of a second. Only its identity
+ * tells it from an empty answer.
  */
 export const PAUSE: Uint8Array<ArrayBuffer> = new Uint8Array();
 

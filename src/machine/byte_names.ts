@@ -4,7 +4,7 @@
  * @module
  */
 
-/** To be filled again and again: `apply` takes an array of small numbers several times as fast as bytes. */
+/** Reused: `apply` takes an array of small numbers several times as fast as bytes. */
 const codes: number[] = [];
 
 /** The name of up to some ten thousand bytes. */

@@ -1,12 +1,12 @@
 /**
  * Numbers that tell states and histories apart: equal on nodes that have done the same, and different, but for a chance
- * of one in four billion, on nodes that have not. Against mishaps, not against malice.
+ * of one in four billion, on nodes that have not. They guard against mishaps, not against malice.
  *
  * @module
  */
 import { crc32 } from "../../packraft/mod.ts";
 
-/** Of a command, or of whatever else is kept as bytes. Never 0, which stands for a digest that has not been computed. */
+/** The digest of a command, or of any other bytes. Never 0, which stands for a digest that has not been computed. */
 export function digestOf(bytes: Uint8Array): number {
   return scrambled(crc32(bytes)) || 1;
 }

@@ -1,11 +1,11 @@
 /**
  * The results of one client, in the order of their sequences. Nearly always a new one has the highest sequence, and the
- * lowest are forgotten. So they stand in a row: to add to a map and delete from it took a sixth of applying a put.
+ * lowest are forgotten. So they stand in a row: adding to a map and deleting from it took a sixth of applying a put.
  *
  * @module
  */
 
-/** So many places of forgotten results may always stay at the front, so that a short row is not moved each time. */
+/** This many places of forgotten results may always stay at the front, so that a short row is not moved each time. */
 const KEPT_GONE = 8;
 
 export class KeptResults<Result> {

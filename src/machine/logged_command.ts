@@ -1,6 +1,6 @@
 /**
- * What a log entry of kind `command` carries: who wrote, which of his writes it is, and a command of the state machine, of
- * which nothing is known here but its bytes. The byte format is in `docs/protocol.md`, for it is what disks and wires hold
+ * What a log entry of kind `command` carries: who wrote, which of that client's writes it is, and a command of the
+ * state machine, which is only bytes here. The byte format is in `docs/protocol.md`, because disks and wires hold it
  * for the life of a cluster.
  *
  * ```
@@ -79,12 +79,12 @@ export class LoggedCommand implements SessionFields, CommandPlace {
     return this.#time.elapsedMs;
   }
 
-  /** Of the machine's part. Never 0. */
+  /** The digest of the machine's part. Never 0. */
   get digest(): number {
     return (this.#digest ||= digestOf(this.command) | 0) >>> 0;
   }
 
-  /** The digest of a history that goes on with this write: all of it is in there, and the bytes are read once. */
+  /** The digest of a history that goes on with this write. It covers the whole write, and reads the bytes once. */
   digestAfter(history: number): number {
     let digest = mixed(mixed(mixed(history, this.digest), this.sequence), this.answeredUpTo);
     for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixed(digest, wordAt(this.clientId, at));

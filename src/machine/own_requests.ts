@@ -23,13 +23,13 @@ export interface LeasedKey {
 }
 
 export interface OwnRequests {
-  /** All that goes with a lease. Who may not write all of it may not touch the lease. */
+  /** All that goes with a lease. A client that may not write all of it may not touch the lease. */
   pairsOfLease(lease: number): Iterable<LeasedKey>;
   /** Writes the command that a request stands for; of several, the one at `place`. */
   writeCommand(writer: ByteWriter, request: OwnWrite, place: number): void;
-  /** What a client is told of the result of such a command, which the entry at `index` carried out. */
+  /** The response for the result of such a command, which the entry at `index` carried out. */
   responseTo(type: "PutRequest" | "DeleteRequest", index: number, result: Uint8Array): ClientResponse;
-  /** These reads come next: what they need can be looked at for all of them at once. This changes nothing. */
+  /** These reads come next, so the machine may fetch what they need all at once. This changes nothing. */
   prepare?(reads: readonly Read[]): void;
   /**
    * The answer to a read: an array if it was read now, else responses that are read as they are taken. `seen` tells which

@@ -16,7 +16,7 @@ export class PageSource implements Iterable<Uint8Array> {
     this.#pages = pages[Symbol.iterator]();
   }
 
-  /** Whether whoever gives the pages has thrown: then it is his error that counts. */
+  /** Whether the source of the pages has thrown: then its error is the one that counts. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }

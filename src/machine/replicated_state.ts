@@ -1,6 +1,6 @@
 /**
- * What the entries of the log add up to: a state machine, and what every machine needs around it. The sessions see to
- * it that a write takes effect once. The members of the cluster belong to the state too, as do the time that leaders
+ * What the entries of the log add up to: a state machine, and what every machine needs around it. The sessions make
+ * sure that a write takes effect once. The members of the cluster belong to the state too, as do the time that leaders
  * have logged and a digest of all that was done.
  *
  * Committed entries go in, in the order of the log, and the same entries give the same state on every node. No entry
@@ -32,7 +32,7 @@ import { type Done, Sessions, type WriteResult } from "./sessions.ts";
 import { headPage, malformed, readHead, readSessions, sessionPages } from "./snapshot_pages.ts";
 import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 
-/** So many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
+/** This many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
 export const PREPARED_AT_ONCE = 64;
 
 /** Hears of each index of an entry, right after it was applied. `result` is that of its command, if it has one. */
@@ -45,7 +45,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** The feature levels that this program knows: at a higher one it does not go on. */
   levels: readonly string[] = FEATURE_LEVELS;
   protected readonly sessions: Sessions;
-  /** One function for all writes: to make one for each would cost more than the call. */
+  /** One function for all writes: making one for each would cost more than the call. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
   #lastApplied = 0;
   #historyDigest = 0;
@@ -89,7 +89,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#lastApplied = configuration.index;
   }
 
-  /** How many writes came again that had been done before, since this process has begun. */
+  /** How many retries of finished writes have come since this process began. */
   get repeatedWriteCount(): number {
     return this.sessions.repeatedCount;
   }
@@ -187,7 +187,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     }
   }
 
-  /** Each leader says what it knows: clocks may have been set back since the last one did, and time never is. */
+  /** Each leader says what it knows: clocks may have gone back since the last one did, but time never does. */
   protected timeAfter({ timeMs, passedMs }: TimeStamp): LoggedTime {
     return {
       timeMs: Math.max(this.#time.timeMs, timeMs),
@@ -269,8 +269,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   /**
-   * Forgets everything and takes in the pages of a snapshot; none at all are the state of the beginning. If they are not
-   * what they should be, or their iterator throws, that is the state too, and the error goes on.
+   * Forgets everything and loads the pages of a snapshot. No pages at all stand for the state of the beginning. If the
+   * pages are invalid, or their iterator throws, the state is that of the beginning too, and the error is rethrown.
    *
    * @throws PackraftError for pages that are not those of such a state
    */

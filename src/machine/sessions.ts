@@ -8,9 +8,10 @@
  * - a client says with each write up to which sequence it holds all answers; those results are forgotten;
  * - a client has at most {@linkcode MAX_RESULTS_PER_CLIENT} results: the lowest sequence is forgotten first;
  * - there are at most {@linkcode MAX_CLIENTS} clients: the one that has not written for longest is forgotten;
- * - all results together take at most {@linkcode MAX_SESSION_BYTES}: whoever writes when they take more loses his lowest as
- *   long as he has more than his share, and else the client that has not written for longest is forgotten. By the two other
- *   bounds alone anybody could fill the memory of every node, and whoever tries it now loses what is his.
+ * - all results together take at most {@linkcode MAX_SESSION_BYTES}: if they take more, the client that writes loses
+ *   its lowest results as long as it has more than its share. Otherwise the client that has not written for longest is
+ *   forgotten. With the two other bounds alone, anybody could fill the memory of every node. With this one, a client
+ *   that tries loses its own results.
  *
  * A sequence belongs to one write: another one that comes with it is refused, never answered with the first one's result.
  *
@@ -58,7 +59,7 @@ export interface Session {
   /** All sequences up to this one are forgotten. */
   forgottenUpTo: number;
   readonly results: KeptResults<Done>;
-  /** What the results take. */
+  /** The memory that the results take. */
   bytes: number;
   /** How many times the sessions had been captured when this object was made. */
   readonly epoch: number;
@@ -82,21 +83,21 @@ interface Client {
 
 /** What the sessions need to know of a write. */
 export interface SessionWrite extends SessionFields {
-  /** Of its command. */
+  /** The digest of its command. */
   readonly digest: number;
 }
 
 export class Sessions {
-  /** How many writes came again that had been done. */
+  /** How many retries of finished writes have come. */
   repeatedCount = 0;
   readonly #clients = new Map<string, Client>();
   /** The one that has not written for longest, and the one that wrote last. */
   #oldest: Client | undefined;
   #newest: Client | undefined;
   readonly #limits: SessionLimits;
-  /** What all results take. */
+  /** The memory that all results take. */
   #bytes = 0;
-  /** Counts captures: a session of an earlier epoch is copied before it is changed, for a capture may see it. */
+  /** Counts captures: a session of an earlier epoch is copied before it is changed, as a capture may see it. */
   #epoch = 0;
 
   constructor(limits: Partial<SessionLimits> = {}) {
@@ -171,7 +172,7 @@ export class Sessions {
     return result;
   }
 
-  /** Who writes, as the one that wrote last. Several writes of one client often follow each other: it is not searched for. */
+  /** The client of a write, now the one that wrote last. Several writes of one client in a row need no lookup. */
   #clientOf({ clientId, answeredUpTo }: SessionFields): Client | undefined {
     const last = this.#newest;
     if (last !== undefined && isNameOf(last.name, clientId)) return last;
@@ -232,7 +233,7 @@ export class Sessions {
     if (session.results.size > this.#limits.maxResultsPerClient) this.#forgetLowest(session);
   }
 
-  /** All results take too much, and this session is that of the present write, whose own result is kept. */
+  /** All results take too much memory. This is the session of the present write, whose own result is kept. */
   #makeRoom(session: Session): void {
     const { maxBytes } = this.#limits;
     while (this.#bytes > maxBytes) {
@@ -258,12 +259,12 @@ export class Sessions {
   }
 }
 
-/** What is kept of a write takes so much. */
+/** The memory that a kept result takes. */
 export function bytesOf({ result }: Done): number {
   return RESULT_OVERHEAD_BYTES + result.length;
 }
 
-/** "Done" would be a lie for another write than the one that was done. */
+/** "Done" would be a lie for any write but the one that was done. */
 function resultOfRetry(known: Done, { digest }: SessionWrite): WriteResult {
   return known.digest === (digest | 0) ? known : { kind: "taken", index: known.index };
 }

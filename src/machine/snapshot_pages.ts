@@ -7,7 +7,7 @@
  *   0      varint content version (6), lastApplied, history digest, number of sessions, the time of day and how much time
  *          has passed, as logged; text name of the machine; then the members as of lastApplied: CONFIGURATION of packraft
  *
- * session pages, until there were so many: those who wrote, the one that has not written for longest first
+ * session pages, until all sessions are there: first the client that has not written for longest
  *   0   4  number of sessions in this page, from 1
  *   4      each: 16 bytes client id, varint forgottenUpTo, varint number of results, then each, by sequence:
  *          varint sequence, varint index, 4 bytes digest of the command, bytes result
@@ -110,7 +110,7 @@ export function* sessionPages(sessions: Iterable<readonly [string, Session]>): G
   if (writer !== undefined) yield finished(writer);
 }
 
-/** Takes in the sessions of a page. Returns how many they are. @throws PackraftError */
+/** Loads the sessions of a page. Returns their number. @throws PackraftError */
 export function readSessions(page: Uint8Array, sessions: Sessions): number {
   const reader = new ByteReader(page);
   const count = reader.u32();
@@ -159,14 +159,14 @@ function readResult(reader: ByteReader): Done {
   return { kind: "done", index, digest, result: result.length === 0 ? NO_RESULT : result.slice() };
 }
 
-/** What a command says that has nothing to say. */
+/** The result of a command that has nothing to say. */
 export const NO_RESULT = new Uint8Array();
 
 function requireEnd(reader: ByteReader): void {
   if (reader.remaining > 0) throw malformed(`${reader.remaining} B after the content of a page`);
 }
 
-/** What is said of pages that cannot be taken in. */
+/** The error for pages that cannot be loaded. */
 export function malformed(problem: string): PackraftError {
   return new PackraftError("invalidValue", `not a snapshot of this state: ${problem}`);
 }

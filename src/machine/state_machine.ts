@@ -3,10 +3,10 @@
  * order to every node. The machine turns them into the same state everywhere, and answers questions about it.
  *
  * A machine knows nothing of clients, nodes or disks. What every machine needs stands around it
- * (`replicated_state.ts`): it sees to it that a write takes effect once, and keeps the members of the cluster, the
+ * (`replicated_state.ts`): it makes sure that a write takes effect once, and keeps the members of the cluster, the
  * digest of the history and the head of a snapshot.
  *
- * A machine is synchronous. It reads no clock, file or socket, and draws nothing by chance, because whatever it does
+ * A machine is synchronous. It reads no clock, file or socket, and draws no random numbers, because whatever it does
  * not learn from its commands differs from node to node. `checkStateMachine` (`src/testing`) holds any machine to all
  * that is said here.
  *
@@ -32,7 +32,7 @@ export interface EntryPlace extends LoggedTime {
 
 /** Where in the log a command stands, and what is known of it there. */
 export interface CommandPlace extends EntryPlace {
-  /** 32 bits that tell the bytes of the command from others, for a machine whose own digest is made of such. */
+  /** 32 bits that tell the bytes of the command from others, for a machine that builds its own digest from them. */
   readonly digest: number;
 }
 
@@ -92,8 +92,8 @@ export interface StateMachine {
 
   /**
    * Time has gone on, and what was due has come. Time goes on with an entry, the first of a batch: its own command, if it
-   * has one, follows. If nobody writes, a leader logs an entry for this alone. It must be quick: what is much is done in
-   * slices, and leaves `due` at what is past, to be called again with the next batch.
+   * has one, follows. If nobody writes, a leader logs an entry for this alone. It must be quick: do long work in
+   * slices, and leave `due` in the past to be called again with the next batch.
    */
   passTime?(place: EntryPlace): void;
 
@@ -102,7 +102,7 @@ export interface StateMachine {
    * does not want them all, it calls `return`. All of them show the state at the moment at which the first was taken,
    * whatever is applied in between. Give short answers as an array: they leave at once.
    *
-   * It changes nothing. If it throws, whoever asked is told the message of the error, which should say what is wrong.
+   * It changes nothing. If it throws, the client gets the message of the error, which should say what is wrong.
    */
   query(question: Uint8Array): Iterable<Uint8Array>;
 
@@ -126,11 +126,11 @@ export interface StateMachine {
   subscribe?(question: Uint8Array, changed: () => void): Subscription;
 }
 
-/** What happens in a machine, for one who asked to be told. */
+/** What happens in a machine, for one subscriber. */
 export interface Subscription {
   /**
-   * The oldest news that has not been taken, or undefined if there is none yet. No bytes: there is more to be looked through
-   * than can be done at once, so `next` is to be called again, but later.
+   * The oldest news that has not been taken, or undefined if there is none yet. No bytes: there is too much to look
+   * through at once, so call `next` again later.
    */
   next(): Uint8Array | undefined;
   /** Whether there will be no more, once `next` has given nothing. */

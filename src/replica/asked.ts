@@ -7,7 +7,7 @@ import type { ClientRequest, ClientRequestOf } from "../../packraft/mod.ts";
 import type { OwnWrite, Read } from "../machine/mod.ts";
 import { Writes } from "./waiting_writes.ts";
 
-/** Requests that a replica answers. What has been seen of its messages only the node knows. */
+/** Requests that a replica answers. Only the node knows what has been seen of its messages. */
 export type ReplicaRequest = Exclude<ClientRequest, ClientRequestOf<"SightRequest">>;
 
 /** Requests that the server has to decide about one by one: neither reads nor writes, which have their queues. */
@@ -34,14 +34,14 @@ export interface Asked<Asker> {
   readonly type: ForServer["type"];
 }
 
-/** What a request that is under way waits for, in the eyes of a person. */
+/** What each kind of request waits for, in words for people. */
 export const WHAT_IS_AWAITED: Readonly<Record<ForServer["type"], string>> = {
   MembersRequest: "a majority to confirm who leads",
   ChangeMembersRequest: "its place in the log",
   TransferRequest: "another node to lead",
 };
 
-/** Those who wait for an entry that is no batch. */
+/** The askers that wait for an entry that is no batch. */
 export function asWrites<Asker>(asked: Asked<Asker> | undefined): Writes<Asker> | undefined {
   if (asked === undefined) return undefined;
   const writes = new Writes<Asker>();

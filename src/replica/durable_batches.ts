@@ -21,7 +21,7 @@ export class DurableBatches {
   #retryMs = -Infinity;
   #isFull = false;
 
-  /** `tellFull` is told why when the disk has become full, and nothing when it is no longer. */
+  /** `tellFull` gets the reason when the disk becomes full, and undefined when it has room again. */
   constructor(storage: DurableStorage, tellFull: (detail: string | undefined) => void) {
     this.#storage = storage;
     this.#tellFull = tellFull;
@@ -57,7 +57,7 @@ export class DurableBatches {
 
   /**
    * Writes what waits, with one sync for all of it. Returns the sequence up to which all is durable, or undefined if
-   * nothing was written. Throws what the storage throws, but for a full disk.
+   * nothing was written. Throws what the storage throws, except for a full disk.
    */
   write(nowMs: number): number | undefined {
     if (this.#waiting.length === 0 || (this.#isFull && nowMs < this.#retryMs)) return undefined;

@@ -39,7 +39,7 @@ function sentenceOf(event: Divergence): string {
   }
 }
 
-/** The configuration names other members than the cluster's own state does. */
+/** The configuration and the cluster's own state name different members. */
 export class MembersError extends DraftyError {
   override readonly name = "MembersError";
   override readonly code = "otherMembers";

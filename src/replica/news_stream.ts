@@ -15,7 +15,7 @@ const RESPONSE_BYTES = 64 * 1024;
 /** A machine that tells what happens in it. */
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
-/** What is to be told of a question, or why nothing is. */
+/** The news for a question, or why there can be none. */
 export function newsFor(state: ReplicatedState, question: Uint8Array): NewsStream | ClientResponse {
   if (!isWatchable(state)) return unwatchable(state.machine.name);
   try {
@@ -39,7 +39,7 @@ export class NewsStream {
   #isLooking = false;
   #isOver = false;
 
-  /** @throws whatever the machine says of a question that it does not understand */
+  /** @throws whatever the machine throws for a question that it does not understand */
   constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array) {
     this.#state = state;
     this.#subscription = state.machine.subscribe(question, () => this.#changed());

@@ -10,7 +10,7 @@ import type { Proposal, RaftServer } from "../raft/mod.ts";
 import type { Write } from "./asked.ts";
 import { Writes } from "./waiting_writes.ts";
 
-/** So many bytes need not wait for company. An entry holds no more of them, unless it is a single command. */
+/** A batch of this many bytes need not wait for more. An entry holds no more, unless it is a single command. */
 const FULL_BATCH_BYTES = 256 * 1024;
 /** The most commands in an entry: it is applied in one go, and whatever else has arrived waits for that. */
 const MAX_COMMANDS = 512;
@@ -24,14 +24,14 @@ export class ProposalQueue<Asker> {
   readonly #raft: RaftServer;
   readonly #maxUncommittedBatches: number;
   readonly #nextToken: () => number;
-  /** Of what is in the log: each entry lives as long as any other in the same piece. */
+  /** Memory for the entries of the log. Each entry lives as long as any other in the same piece. */
   readonly #arena = new ByteArena();
   readonly #batch = new BatchWriter();
   #writes = new Writes<Asker>();
   #proposals: Proposal[] = [];
   #bytes = 0;
   #length = 0;
-  /** By token: those that wait here, and those of which the server has not said yet where they are in its log. */
+  /** By token: the writes that wait here, and those whose place in the log the server has not reported yet. */
   readonly #byToken = new Map<number, Writes<Asker>>();
   /** The last index of each batch that was proposed and is not committed, as far as is known. */
   readonly #batchEnds: number[] = [];
@@ -82,7 +82,7 @@ export class ProposalQueue<Asker> {
     if (this.#raft.isLeader) this.#batchEnds.push(this.#raft.lastLogIndex);
   }
 
-  /** The server has said what became of this proposal: hands back who waits for it, if it was one of these. */
+  /** The server has said what became of this proposal: returns its askers, if it was one of these. */
   take(token: number): Writes<Asker> | undefined {
     const writes = this.#byToken.get(token);
     if (writes !== undefined) this.#byToken.delete(token);

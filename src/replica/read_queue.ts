@@ -8,7 +8,7 @@ import { Fifo } from "../../packraft/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
 import { PREPARED_AT_ONCE, type Read } from "../machine/mod.ts";
 
-/** Who has asked, and for what: the same places belong together. */
+/** The askers and their reads: items at the same place belong together. */
 export interface Reads<Asker> {
   readonly askers: Asker[];
   readonly reads: Read[];
@@ -17,11 +17,11 @@ export interface Reads<Asker> {
 export class ReadQueue<Asker> {
   readonly #raft: RaftServer;
   readonly #nextToken: () => number;
-  /** Those that have come since the last question: for the leader alone to serve, and for any node. */
+  /** The reads since the last question: those that only the leader serves, and those that any node does. */
   #forLeader: Reads<Asker> = { askers: [], reads: [] };
   #forAny: Reads<Asker> = { askers: [], reads: [] };
   readonly #asked = new Map<number, Reads<Asker>>();
-  /** Those that may be answered, in runs that are prepared together. A later state is as right for them as the present one. */
+  /** The reads that may be answered, in runs that are prepared together. A later state serves them just as well. */
   readonly #readable = new Fifo<Reads<Asker>>();
   #size = 0;
 

@@ -10,7 +10,7 @@
  * 3. {@linkcode Replica.receive} takes a follower's acknowledgement; the entry is committed;
  * 4. `flush` applies it and answers the request that waited for its index.
  *
- * What takes longer and is not urgent (a snapshot) is done in slices by {@linkcode Replica.work}.
+ * {@linkcode Replica.work} does long work that is not urgent (a snapshot) in slices.
  *
  * @module
  */
@@ -43,14 +43,14 @@ import { TimePassing } from "./time_passing.ts";
 import { wholeMessageOf } from "./unloaded_entries.ts";
 import type { WaitingRequest } from "./waiting_writes.ts";
 
-/** So many entries take some ten milliseconds, where no clock is asked; then whatever else has arrived has its turn. */
+/** This many entries take some ten milliseconds, where no clock is asked. Then other inputs have their turn. */
 const MAX_APPLIED_PER_FLUSH = 4_096;
 
 const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
 
 /**
- * A replica. An `Asker` is whoever has asked for something, as the node knows him: handed back with the answer, and
- * never looked at.
+ * A replica. An `Asker` is whoever has asked for something, in the form that the node knows. The replica hands it back
+ * with the answer, and never looks at it.
  */
 export class Replica<Asker = string, State extends ReplicatedState = ReplicatedState> {
   readonly #options: ReplicaOptions<State>;
@@ -186,11 +186,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /**
    * Tells the time. Call it before what arrived at that time, and at `nextWakeMs` at the latest. `steadyMs` is what a clock
-   * shows that goes on while the process or the machine stands still: by it the ages of reads are told. `wallMs` is the
+   * shows that goes on while the process or the machine stands still: it measures the ages of reads. `wallMs` is the
    * time of day, for the state machine; without it the log tells none.
    *
-   * Who is woken much too late did not run meanwhile: the machine was busy, or the process stopped. What the others sent
-   * waits to be read, and to take that for silence would depose a leader that is well.
+   * A replica that is woken much too late did not run meanwhile: the machine was busy, or the process stopped. What the
+   * others sent waits to be read, and taking that for silence would depose a healthy leader.
    */
   advance(nowMs: number, steadyMs = nowMs, wallMs?: number): void {
     // As the server counts it: a clock that steps back loses that one step.
@@ -208,8 +208,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   /**
-   * A client's request, to be answered through {@linkcode ReplicaOutput.answer}. What is to be kept of it is copied
-   * before this returns.
+   * A client's request, to be answered through {@linkcode ReplicaOutput.answer}. This copies whatever it keeps of the
+   * request before it returns.
    */
   request(asker: Asker, request: ReplicaRequest): void {
     this.#requests.handle(asker, request);
@@ -223,7 +223,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.handOver(ended);
   }
 
-  /** A person wants this node in another role. What comes of it is told. */
+  /** A person wants this node in another role. An event tells the outcome. */
   wishFor(role: WishedRole): void {
     this.#raft.step({ kind: "newState", role });
   }
@@ -233,7 +233,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#requests.explanation();
   }
 
-  /** Who waits for an answer. */
+  /** The requests that wait for an answer. */
   waitingRequests(): Iterable<WaitingRequest<Asker>> {
     return this.#requests.waiting();
   }
@@ -253,7 +253,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /**
    * Does all that follows from what was taken in since the last call. Whatever came together is written with one
-   * sync. What is left to be applied after very many entries is for the next call, which `nextWakeMs` asks for.
+   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for.
    * Throws what the log throws: then this replica has promised nothing that it cannot keep, and must go.
    */
   flush(): void {
@@ -267,7 +267,10 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#dueMs = this.nextWakeMs();
   }
 
-  /** Once all is applied, by entries or by a snapshot, whoever waited for that is answered now: nobody asks for another flush. */
+  /**
+   * Once all is applied, by entries or by a snapshot, the waiting requests get their answers now: nobody asks for
+   * another flush.
+   */
   #mayGoOn(upTo: number): boolean {
     const { lastApplied } = this.#store;
     return lastApplied >= this.#raft.commitIndex ||
@@ -283,7 +286,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   /**
-   * The duties of a replica, in their order, which is that in which others wait. A leader's clients wait for what is
+   * The duties of a replica, in the order in which others wait for them. A leader's clients wait for what is
    * committed, its followers have been sent what is new, and its own disk is one of three: so it answers before it
    * writes. A follower's leader waits for its disk, and nobody for what it applies: so it writes and says so first.
    * Returns whether there may be more to do.
@@ -301,7 +304,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return hasApplied;
   }
 
-  /** Sends what may be sent, and puts what is to be durable behind what is. */
+  /** Sends what may be sent, and queues what must become durable. */
   #begin(): Ready {
     const ready = this.#raft.ready();
     this.#requireSoundState(ready);
@@ -326,7 +329,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return ready.committed.length > 0 || ready.chunksToStore.length > 0;
   }
 
-  /** Before anything is sent or answered: what this node holds is not to be seen by anyone. */
+  /** Runs before anything is sent or answered: nobody may see an unsound state. */
   #requireSoundState({ events }: Ready): void {
     for (const event of events) {
       if (event.kind === "diverged" && event.node === this.#options.raft.id) {
@@ -337,7 +340,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     }
   }
 
-  /** Makes durable what waits for it, and says so. Returns whether there was anything. */
+  /** Makes the waiting batches durable, and says so. Returns whether there were any. */
   #write(): boolean {
     const sequence = this.#batches.write(this.#nowMs);
     if (sequence === undefined) return false;
@@ -405,7 +408,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#snapshots.noteInstalled();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
     this.#output.installed?.(position);
-    // Writes that a former leader has in its log up to there: what became of them is in the snapshot, but not who asked.
+    // A former leader may have writes in its log up to there. The snapshot has their outcome, but not their askers.
     this.#requests.loseUpTo(position.index);
   }
 

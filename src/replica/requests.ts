@@ -58,7 +58,7 @@ export interface RequestsOptions<Asker> {
   readonly clusterId: string;
   /** The most that may be under way; more are refused as `busy`. */
   readonly maxPending: number;
-  /** After so many the next batch gathers until one of them is committed. */
+  /** With this many under way, the next batch gathers writes until one of them is committed. */
   readonly maxUncommittedBatches: number;
   readonly isDiskFull: () => boolean;
   readonly hostFacts: () => HostFacts;
@@ -75,7 +75,7 @@ export class Requests<Asker> {
   readonly #proposals: ProposalQueue<Asker>;
   readonly #writes = new LoggedWrites<Asker>();
   readonly #reads: ReadQueue<Asker>;
-  /** Of reads that wait: what came with a request is overwritten by the next. */
+  /** Memory for reads that wait: the next request overwrites the bytes of the one before. */
   readonly #questions = new ByteArena();
   readonly #handingOver = new Map<number, (failure: string | undefined) => void>();
   /** Why this node has its role, and since when. */
@@ -123,7 +123,7 @@ export class Requests<Asker> {
       case "SubscribeRequest":
         return this.#subscribe(asker, request.question.slice());
       case "UnsubscribeRequest":
-        return this.#answer(asker, { type: "UnsubscribeResponse" }); // who has subscriptions takes it himself
+        return this.#answer(asker, { type: "UnsubscribeResponse" }); // a node with subscriptions handles it itself
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
@@ -162,7 +162,7 @@ export class Requests<Asker> {
     });
   }
 
-  /** Who waits for an answer, and what for: writes first, in the order of the log. */
+  /** The requests that wait for an answer, and what they wait for: writes first, in the order of the log. */
   *waiting(): Generator<WaitingRequest<Asker>> {
     for (const { asker, index, sinceMs } of this.#writes) {
       yield { asker, what: `entry ${index} to be committed and applied`, sinceMs };
@@ -258,7 +258,7 @@ export class Requests<Asker> {
     if (asked?.type === "MembersRequest") this.#answer(asked.asker, this.#members());
   }
 
-  /** What the entries up to `index` were for is not known here any more. */
+  /** This node no longer knows what the entries up to `index` were for. */
   loseUpTo(index: number): void {
     for (const asker of this.#writes.takeUpTo(index)) this.#answer(asker, leadershipLost());
   }
@@ -266,7 +266,7 @@ export class Requests<Asker> {
   noteRole({ from, reason }: Extract<RaftEvent, { kind: "role" }>, nowMs: number): void {
     this.#roleReason = reason;
     this.#roleSinceMs = nowMs;
-    // What it had in its log may be committed by the next leader, or replaced: these clients have to ask there.
+    // The next leader may commit or replace what this one had in its log: these clients have to ask there.
     if (from !== "leader") return;
     this.loseUpTo(Infinity);
     this.#proposals.forgetBatches();
@@ -299,7 +299,7 @@ export class Requests<Asker> {
     if (this.#mayAsk(asker)) this.#proposals.add(asker, request, this.#store.ownRequests);
   }
 
-  /** The version that every member has to have before this command can be in the log, if that is not so. */
+  /** The version that every member needs before this command can be in the log, if some member lacks it. */
   #missingLevel(command: Uint8Array): string | undefined {
     const { machine, levels } = this.#store;
     const level = machine.levelOf?.(command) ?? 0;
@@ -362,7 +362,7 @@ export class Requests<Asker> {
     this.#answerFromHere(asker, request, () => ageOf(this.#raft.view()));
   }
 
-  /** Answers from the state machine as it is, or as it will be when there is room for the answer: that is as right. */
+  /** Answers from the state machine as it is, or as it will be when there is room for the answer: both are correct. */
   #answerFromHere(asker: Asker, read: Read, ageNow: () => Age): void {
     const seen = () => seenAt(this.#store.lastApplied, ageNow());
     const answer = read.type === "QueryRequest"
@@ -371,7 +371,7 @@ export class Requests<Asker> {
     this.#options.answer(asker, answer);
   }
 
-  /** Where there are none, such a request has been refused. */
+  /** If the machine has none, such a request was refused earlier. */
   get #own(): OwnRequests {
     const { ownRequests, machine } = this.#store;
     if (ownRequests === undefined) {

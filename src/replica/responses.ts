@@ -58,7 +58,7 @@ export interface HostFacts {
   readonly uptimeMs: number;
   /** The room on the disk with its data; 0 where that cannot be known. */
   readonly freeBytes: number;
-  /** What people should see to, in words that follow "node 1: ". */
+  /** Problems that need attention, in words that follow "node 1: ". */
   readonly warnings: readonly string[];
 }
 
@@ -84,23 +84,23 @@ export function statusOf(
   };
 }
 
-/** How old what is read may be. */
+/** How old the result of a read may be. */
 export interface Age {
   readonly isAgeKnown: boolean;
   readonly ageMs: number;
 }
 
-/** Of a linearizable read. */
+/** The age of a linearizable read. */
 export const CURRENT: Age = { isAgeKnown: true, ageMs: 0 };
 
-/** Of a read that asks nobody. Rounded up: a write of half a millisecond before may be missing. */
+/** The age of a read that asks nobody. Rounded up: a write from half a millisecond before may be missing. */
 export function ageOf({ ageMs }: RaftView): Age {
   return ageMs === undefined
     ? { isAgeKnown: false, ageMs: 0 }
     : { isAgeKnown: true, ageMs: Math.ceil(ageMs) };
 }
 
-/** What a read has seen that was served by a state right after the entry at `appliedIndex`. */
+/** What a read has seen if the state right after the entry at `appliedIndex` served it. */
 export function seenAt(appliedIndex: number, { isAgeKnown, ageMs }: Age): Seen {
   return { appliedIndex, isAgeKnown, ageMs };
 }
@@ -139,7 +139,7 @@ export function rejoining(): ClientResponse {
   return error("noLeader", "notDone", RETRY_AFTER_MS, "this node has lost a part of its past; ask another");
 }
 
-/** The write is in the log of a node that leads no more. */
+/** The write is in the log of a node that no longer leads. */
 export function leadershipLost(): ClientResponse {
   return error(
     "leadershipLost",
@@ -212,7 +212,7 @@ export function snapshotFailed(reason: string): ClientResponse {
   return error("noSpace", "notDone", 0, `no snapshot was taken: ${reason}`);
 }
 
-/** It is opened by whoever runs the node. */
+/** Only the program that runs the node can open a console. */
 export function noConsole(): ClientResponse {
   return error(
     "notNow",
@@ -282,7 +282,7 @@ export function unknownToMachine(machine: string): ClientResponse {
   );
 }
 
-/** A refusal. `reason` says to programs what exactly is wrong, where its code does not. */
+/** A refusal. `reason` tells programs what exactly is wrong, where its code does not. */
 function error(
   code: ErrorCode,
   outcome: Outcome,

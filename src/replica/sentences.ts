@@ -356,7 +356,7 @@ export function shown(bytes: Uint8Array): string {
   const cut = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
   const head = bytes.subarray(0, MAX_SHOWN_BYTES);
   try {
-    // The cut may go through a character: what has begun and does not end is left out, and is no error.
+    // The cut may go through a character: an unfinished one is left out, and is no error.
     const text = new TextDecoder("utf-8", { fatal: true }).decode(head, { stream: cut !== "" });
     return JSON.stringify(text) + cut;
   } catch {

@@ -3,9 +3,9 @@
  * write). They are written a slice at a time, whenever the node has time for it, so that a write waits for one slice at
  * most.
  *
- * A snapshot is due when the log has grown by more than the state is large. Then snapshots write at most as much as the
- * log does. While a snapshot is taken, the disk holds at most the state twice, the log since the last snapshot, and the
- * segment that is written to. Below a minimum a snapshot is not worth it.
+ * A snapshot is due when the log has grown by more than the size of the state. Then snapshots write at most as much as
+ * the log does. While a snapshot is taken, the disk holds at most the state twice, the log since the last snapshot, and
+ * the segment that is written to. Below a minimum a snapshot is not worth it.
  *
  * @module
  */

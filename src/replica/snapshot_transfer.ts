@@ -17,7 +17,7 @@ import type {
 import { BadSnapshotError, StorageFullError } from "../storage/errors.ts";
 import { PAGE_HEADER_BYTES } from "../storage/snapshot_format.ts";
 
-/** So much tells which entry a snapshot ends with. */
+/** This many bytes tell which entry a snapshot ends with. */
 const BEGINNING_BYTES = PAGE_HEADER_BYTES + 16;
 
 /** The snapshots that are being sent. Each stays open until no follower wants it any more. */
@@ -73,7 +73,7 @@ export class SnapshotSending {
 
 /** What came of a piece. */
 export type ChunkResult =
-  /** So much of the snapshot is here. */
+  /** This much of the snapshot is here. */
   | { readonly kind: "stored"; readonly nextOffset: number }
   | { readonly kind: "installed"; readonly info: SnapshotInfo }
   /** What arrived was not what was announced, or there is no room for it: it has to begin again. */
@@ -133,8 +133,8 @@ export class SnapshotReceiving {
   }
 
   /**
-   * A state must not pass for the state after another entry than it is: nothing could be applied to it any more. The
-   * checksum does not show that, for the index is no part of what is sent.
+   * A state must not pass for the state after a different entry: nothing could be applied to it any more. The
+   * checksum does not show that, because the index is no part of what is sent.
    */
   #requireItsIndex({ info, receivedBytes }: SnapshotReceiver, data: Uint8Array): void {
     const missing = BEGINNING_BYTES - this.#beginning.length;

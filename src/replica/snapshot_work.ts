@@ -26,7 +26,7 @@ export interface SnapshotWorkOptions<Asker> {
 export class SnapshotWork<Asker> {
   readonly #options: SnapshotWorkOptions<Asker>;
   readonly #taking: SnapshotTaking;
-  /** Who asked for the snapshot that is under way. */
+  /** The askers of the snapshot that is under way. */
   #askers: Asker[] = [];
 
   constructor(options: SnapshotWorkOptions<Asker>) {
@@ -49,7 +49,7 @@ export class SnapshotWork<Asker> {
     if (!this.#taking.isUnderWay) this.#begin(nowMs);
   }
 
-  /** Sees to it that one stands for the entries up to `index` soon. They are applied. */
+  /** Makes sure that a snapshot soon stands for the entries up to `index`. They are already applied. */
   need(index: number): void {
     this.#taking.neededUpTo = Math.max(this.#taking.neededUpTo, index);
   }

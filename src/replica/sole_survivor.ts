@@ -53,7 +53,7 @@ export interface NewBeginning {
   /** 32 hex digits that no other cluster has. */
   readonly clusterUid: string;
   readonly drawId: () => Uint8Array;
-  /** Is told after each page how much is written. */
+  /** Hears after each page how many bytes are written. */
   readonly onPage?: (writtenBytes: number) => void;
 }
 
@@ -125,7 +125,10 @@ export function finishReplacing(fileSystem: FileSystem, path: string): boolean {
   return true;
 }
 
-/** Where the new directory is until it is whole. What an earlier attempt has left is gone: it was made of what is here. */
+/**
+ * Where the new directory stays until it is whole. Removes what an earlier attempt left: that was made from the same
+ * files.
+ */
 export function prepareNewPath(fileSystem: FileSystem, path: string): string {
   for (const left of [newPathOf(path), wholePathOf(path)]) {
     if (fileSystem.kindOf(left) === "nothing") continue;

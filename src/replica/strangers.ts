@@ -13,10 +13,10 @@
  */
 import type { PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
 
-/** How often nodes of other clusters are told that they are. */
+/** How often this node tells strangers that they belong to another cluster. */
 const TELL_EVERY_MS = 100;
 
-/** What a stranger is sent: all that it is to learn from it stands in the envelope. */
+/** The message for a stranger. All that the stranger needs to learn is in the envelope. */
 export const STRANGER_NOTICE = { type: "LifeNotice", term: 0, life: 0, hasForgotten: false } as const;
 
 /** A cluster by its name and its uid, which is empty while it is not known. */
@@ -41,7 +41,7 @@ export interface OwnCluster {
 }
 
 export class Strangers {
-  /** By the node as which they speak. */
+  /** By the node id that they claim. */
   readonly #strangers = new Map<number, Cluster>();
   #toldMs = -Infinity;
 
@@ -50,7 +50,7 @@ export class Strangers {
     if (this.#strangers.size > 0) this.#strangers.delete(node);
   }
 
-  /** Somebody speaks as `node` of another cluster. Returns that cluster if it is this node that is in the wrong place. */
+  /** Somebody speaks as `node` of another cluster. Returns that cluster if this node is the one in the wrong place. */
   heardStranger(node: number, cluster: Cluster, { voters, hasLeader }: OwnCluster): Cluster | undefined {
     // Anyone may claim to be anybody: only members are counted.
     if (!voters.includes(node)) return undefined;

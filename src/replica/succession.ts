@@ -17,8 +17,8 @@ export class Succession {
   #attempts = 0;
 
   /**
-   * Whether the next attempt is due, and its number. Call it often, with how things are: while there is room all begins
-   * anew, and while another leads nothing is due.
+   * Whether the next attempt is due, and its number. Call it often, with the present facts. While there is room, the
+   * attempts start over; while another server leads, none is due.
    */
   attempt(isFull: boolean, isLeader: boolean, nowMs: number): number | undefined {
     if (!isFull) this.#pauseMs = FIRST_AFTER_MS;
@@ -32,8 +32,8 @@ export class Succession {
 }
 
 /**
- * The voters that answer a leader take turns, for they may have no room either. A voter that was silent for longer gets
- * none.
+ * The voters that answer a leader take turns, because they may have no room either. A voter that was silent for longer
+ * gets none.
  */
 export function successorIn(
   { progress, configuration, nowMs }: RaftView,

@@ -40,14 +40,14 @@ export interface ReplicaOutput<Asker> {
    */
   answer(asker: Asker, responses: Iterable<ClientResponse>): void;
   /**
-   * Whoever has asked to be told what happens is told by taking it from `news`, until one of both ends it. Where that cannot
-   * be done he is told at once that it is over.
+   * A subscriber takes its news from `news`, until one of the two ends it. Where that cannot be done, the subscriber
+   * hears at once that it is over.
    */
   subscribed?(asker: Asker, news: NewsStream): void;
   tell(event: ReplicaEvent): void;
   /** All answers of the moment have been given: they may leave while this node writes to its disk. */
   answered?(): void;
-  /** Whether what can wait should wait for the next call: meanwhile this node hears nobody. */
+  /** Whether work that can wait should wait for the next call: during a turn this node hears nobody. */
   isTurnLong?(): boolean;
   /** What `entry` has at `index` has been applied, with its result if it is a command. */
   applied?(entry: Entry, index: number, result: WriteResult | undefined): void;

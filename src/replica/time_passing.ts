@@ -27,9 +27,9 @@ export class TimePassing {
     this.#raft.step({ kind: "logTime" });
   }
 
-  /** When the time is to be written down; `Infinity` if that is not for this node, or something is being written. */
+  /** When to log the time; `Infinity` if that is not this node's job, or something is being written. */
   dueMs(nowMs: number): number {
-    // Asked for several times in each turn, so what costs least comes first.
+    // Each turn asks this several times, so the cheapest check comes first.
     if (!this.#raft.isLeader) return Infinity;
     const { machine: { due }, time, lastApplied } = this.#store;
     if (due === undefined || lastApplied < this.#raft.lastLogIndex) return Infinity;

@@ -5,7 +5,7 @@
  */
 import { type ClientRequest, Fifo } from "../../packraft/mod.ts";
 
-/** Those who wait for the commands of one entry, in their order: a place in the arrays is that of a request. */
+/** The askers that wait for the commands of one entry, in order. Each request has one place in the arrays. */
 export class Writes<Asker> {
   readonly askers: Asker[] = [];
   /** What each has asked for. */
@@ -17,9 +17,9 @@ export class Writes<Asker> {
   answeredCount = 0;
   /** What became of the commands of the next one so far: the index at which each was done, or 0. */
   doneAt: number[] = [];
-  /** Of the first command; 0 until the entry is in the log. */
+  /** The index of the first command; 0 until the entry is in the log. */
   index = 0;
-  /** Of the entry: another leader's may take its place. */
+  /** The term of the entry: another leader's entry may take its place. */
   term = 0;
   /** When it came into the log. */
   sinceMs = 0;
@@ -30,7 +30,7 @@ export class Writes<Asker> {
     this.ends.push(this.commandCount += commandCount);
   }
 
-  /** The index that the asker at this place waits for: that of his last command. */
+  /** The index that the asker at this place waits for: that of its last command. */
   indexAt(place: number): number {
     return this.index + (this.ends[place] ?? 0) - 1;
   }
