@@ -59,8 +59,8 @@ export class KeyIndex {
   }
 
   /**
-   * Reads what the next writes of these keys will need: of all of them the index, then the records, then the pairs. The
-   * processor then fetches many from memory at the same time. Without this it waits for one after the other.
+   * Reads what the next writes of these keys will need: first the index for all of them, then the records, then the
+   * pairs. The processor then fetches many from memory at the same time. Without this it waits for one after the other.
    *
    * @param pairs each begins with a key and its length
    */

@@ -27,7 +27,7 @@ const CHUNK_BITS = 10;
 const CHUNK_RECORDS = 1 << CHUNK_BITS;
 
 const CACHE_LINE_BYTES = 64;
-/** Longer pairs are fetched ahead by the processor itself, once it has read so much of them. */
+/** The processor fetches longer pairs ahead by itself, once it has read this much of them. */
 const MAX_PREPARED_BYTES = 512;
 
 /** What the store knows of a pair besides its bytes. */

@@ -63,7 +63,7 @@ export class PairStore {
   /**
    * @param hashSeed a number that clients do not know
    * @param changes hears of all changes
-   * @param untidy the stores that have something left to free. They share it, for some may get no more writes
+   * @param untidy the stores that have something left to free. They share it, because some may get no more writes
    */
   constructor(hashSeed = 0, changes?: SpaceChanges, untidy: Set<PairStore> = new Set()) {
     this.#untidy = untidy;

@@ -22,7 +22,7 @@ export class KeyValueState {
   #index = 0;
   /** The three values above as one object. Made on demand, because most writes do not need it. */
   #now: Moment | undefined;
-  /** Of both times. They change once for a batch, and the digest is asked for after each command. */
+  /** The digest of both times. They change once for a batch, and the digest is asked for after each command. */
   #timeDigest = 0;
 
   /**

@@ -6,7 +6,7 @@
  * the first page
  *   0      varint version (2), time and elapsed time up to which what is past is gone, number of leases, number of spaces
  *
- * pages of leases, in the order in which they were granted, until there were so many
+ * pages of leases, in the order in which they were granted, until all leases are there
  *   0   4  number of leases in this page, from 1
  *   4      each: varint id, varint ttl, varint elapsed time at which it ends; 0 if it was ended
  *

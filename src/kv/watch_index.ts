@@ -13,7 +13,7 @@ export interface Watcher {
   touched(place: number): void;
 }
 
-/** A segment of the key order, and those who watch all of it. */
+/** A segment of the key order, and the watchers of all of it. */
 interface Segment {
   readonly from: Uint8Array;
   readonly watchers: Set<Watcher>;

@@ -16,7 +16,7 @@ export interface Timed {
   count: number;
 }
 
-/** Whoever asks, with a place for the time of his request. */
+/** An asker, with a place for the time of its request. */
 export interface TimedAsker {
   timed: Timed | undefined;
 }
@@ -27,7 +27,7 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
   /** When the present turn began, and its first request of each kind. */
   #beganMs: number;
   #timed: Partial<Record<RequestKind, Timed>> = {};
-  /** When the oldest of the writes came that are not in the log yet, and how many there are. */
+  /** When the oldest write arrived that is not in the log yet, and how many such writes there are. */
   #queuedMs: number | undefined;
   #queuedCount = 0;
   #lastLogIndex = 0;

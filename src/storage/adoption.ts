@@ -20,7 +20,7 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
   try {
     const { hardState, memory } = directory.recovered;
     if (memory !== "copied") throw new Error(`${path}: the memory is ${memory}, and not that of a copy`);
-    // The first batch begins a new segment, and the header of that says where the directory is.
+    // The first batch begins a new segment, and its header says where the directory is.
     const { owedEnd: _, ...trusted } = hardState;
     directory.append({ sequence: 1, hardState: trusted, entries: [] });
     directory.sync();

@@ -168,7 +168,7 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
       `data directory ${path} is ${what}: name a directory, or one to be made`,
     );
   }
-  // Also where it is there: it may have been made by a process that was killed before the parent was synced.
+  // Even if it exists: the process that made it may have been killed before it synced the parent.
   fileSystem.makeDirectory(path);
   const mode = fileSystem.modeOf(path);
   if (mode !== undefined && (mode & 0o077) !== 0) {

@@ -1,6 +1,6 @@
 /**
- * What happens between the lock of a directory and the first batch: whose it is, what it holds, and from where the
- * log goes on.
+ * What happens between the lock of a directory and the first batch: finding out whose it is, what it holds, and where
+ * the log goes on.
  *
  * A directory that is sound is tidied up: files that the chain of segments and the newest snapshot make superfluous
  * are removed, a torn tail is cut. One that is damaged, or a copy, or superseded, is left exactly as it is until the
@@ -87,7 +87,7 @@ export function openDirectory(
   checkNames(path, survey);
   checkOwner(survey, identity.clusterId, identity.node, state.machineName);
   for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
-  // A process that was killed may have renamed files and not come so far as to make that durable. And the lock file
+  // A process that was killed may have renamed files without making that durable. And the lock file
   // must be there to stay before the first file that names it.
   fileSystem.syncDirectory(path);
   const owner = {
@@ -113,7 +113,7 @@ export function openDirectory(
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey.owner, place, log, lock.notedMs);
   const memory = memoryOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
-  // Also a copy of an empty directory: its one file says that it was made elsewhere, and would for ever.
+  // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
   const mustBegin = memory === "lost" || memory === "copied" || copied !== undefined || log.end === undefined;
   const garbage = garbageOf(survey, log, restored.info);
   // Cutting changes the file, and a stop before the next batch would leave it looking like one that was put back.
@@ -142,7 +142,7 @@ export function openDirectory(
     voided: mustBegin ? garbage : [],
   });
   if (!mustBegin) { for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one)); }
-  // Its time says that it was this node that has changed the file, by cutting it.
+  // The time in the mark shows that this node itself changed the file, by cutting it.
   if (!mustBegin && log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
   return {
     recovered: {

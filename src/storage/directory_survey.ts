@@ -1,5 +1,5 @@
 /**
- * What is in a data directory, by name and by header: read once, changed never.
+ * What is in a data directory, by name and by header: read once, never changed.
  *
  * @module
  */
@@ -45,7 +45,7 @@ export interface Survey {
   readonly unfinished: readonly string[];
   /** Names that this build does not know. */
   readonly unknown: readonly string[];
-  /** Whose directory it is: as its newest file says that can be read. */
+  /** Whose directory it is, according to its newest readable file. */
   readonly owner: FileOwner | undefined;
 }
 
@@ -83,7 +83,7 @@ export function surveyDirectory(fileSystem: FileSystem, path: string): Survey {
 /**
  * Refuses files of another format, and a directory of another cluster, node or state machine.
  *
- * @param machineName undefined for whoever does not look at what the entries say
+ * @param machineName undefined for a caller that does not look at what the entries say
  * @throws DataDirectoryError, IdentityError
  */
 export function checkOwner(

@@ -44,7 +44,7 @@ export class DiskGuard {
     }
   }
 
-  /** What a failure of operations which `undo` takes back is to be thrown as. */
+  /** Returns the error to throw for a failure of operations that `undo` takes back. */
   failUnlessUndone(error: unknown, undo: () => void): Error {
     if (!(error instanceof FileSystemError) || error.code !== "noSpace") return this.fail(error);
     this.attempt(undo);
@@ -62,7 +62,7 @@ export class DiskGuard {
     });
   }
 
-  /** Makes an error the failure, and returns what it is to be thrown as. */
+  /** Records an error as the failure, and returns the error to throw. */
   fail(error: unknown): Error {
     this.#failure ??= error instanceof FileSystemError
       ? new StorageIoError(error)
@@ -73,7 +73,7 @@ export class DiskGuard {
   }
 }
 
-/** Appends all of `bytes`, in as many writes as the file system makes of it. */
+/** Appends all of `bytes`, in as many writes as the file system needs. */
 export function appendAll(file: AppendFile, bytes: Uint8Array): void {
   let done = 0;
   while (done < bytes.length) {

@@ -79,7 +79,7 @@ export interface SnapshotReceiver {
 export type EntriesRead = { readonly entries: readonly Entry[] } | { readonly problem: string };
 
 export interface DurableStorage {
-  /** What was found at the start. It is for one taker: entries that both sides held on to would never be let go of. */
+  /** What was found at the start. For one caller only: if both sides kept the entries, they would never be freed. */
   takeRecovered(): Recovered;
   /**
    * Writes a batch, to be made durable by `sync`.
@@ -90,7 +90,7 @@ export interface DurableStorage {
   append(persist: Persist): void;
   /** Makes all that was appended durable. @throws StorageIoError */
   sync(): void;
-  /** Reads the durable entries back that have an index after `after`, up to `upTo`. */
+  /** Reads back the durable entries that have an index after `after`, up to `upTo`. */
   readEntries(after: number, upTo: number): EntriesRead;
   /** Says which cluster it is, as that is committed: in the header of every file that is made from now on. */
   nameCluster(clusterUid: string): void;

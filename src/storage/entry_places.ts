@@ -1,9 +1,9 @@
 /**
  * Knows where in the segments the entries of the log are, and reads them back for followers that are far behind.
  *
- * A place for each entry would take much of the memory that this is to save. So places are noted for *stretches*: records
- * that follow each other in one segment, with entries that follow each other in the log. A stretch is read as a whole. An
- * entry that replaces others always begins a new one, and ends the one that it falls into.
+ * A place for each entry would take much of the memory that this file is meant to save. So places are noted for
+ * *stretches*: records that follow each other in one segment, with entries that follow each other in the log. A stretch
+ * is read as a whole. An entry that replaces others always begins a new one, and ends the one that it falls into.
  *
  * Every record is checked again. What is read here gets a new checksum on its way, so nobody else could find its damage.
  *

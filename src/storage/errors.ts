@@ -56,7 +56,8 @@ export interface Damage {
 
 /**
  * A node cannot go on from damaged bytes. Nothing was cut, nothing is served. Opening a directory never throws
- * this: it reports {@linkcode Damage}, and who knows that nobody else has the lost entries makes this of it.
+ * this: it reports {@linkcode Damage}, and a caller that knows that nobody else has the lost entries turns that into
+ * this error.
  */
 export class CorruptLogError extends StorageError {
   override readonly name = "CorruptLogError";

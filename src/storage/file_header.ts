@@ -43,7 +43,7 @@ export interface FileOwner {
   readonly clusterId: string;
   /** What tells the cluster from others of that name, or empty. */
   readonly clusterUid: string;
-  /** Of which state machine the commands are, or empty if whoever made the file did not know. */
+  /** The state machine that the commands are for; empty if the maker of the file did not know. */
   readonly machineName: string;
   /** The node's id, from 1. */
   readonly node: number;

@@ -56,7 +56,7 @@ export interface ReadFile {
 
 /** A lock on a directory: held until closed or until the process ends, however it ends. */
 export interface DirectoryLock {
-  /** What was noted last by whoever held the lock, now or before; 0 for nothing. */
+  /** The last note of any holder of the lock, now or before; 0 for none. */
   readonly notedMs: number;
   /** Notes, durably, that a file was changed just now which could not say so itself (`lock_file.ts`). */
   note(): void;
@@ -73,7 +73,7 @@ export interface FileSystem {
   kindOf(path: string): "file" | "directory" | "other" | "nothing";
   /** The permission bits of a path (0o700 …), or undefined where the platform has none. */
   modeOf(path: string): number | undefined;
-  /** Takes a file from all users but its owner: mode 0600. */
+  /** Closes a file to all users but its owner: mode 0600. */
   makePrivate(path: string): void;
   /** Names in a directory, sorted. */
   list(path: string): string[];
@@ -87,7 +87,7 @@ export interface FileSystem {
   identityOf(path: string): number | undefined;
   /**
    * When a file was last changed, its attributes included, in milliseconds of `nowMs`; it may be rounded down to a second.
-   * Nobody can set it, so that it tells when a file was copied or put back. Undefined where the platform has none.
+   * Nobody can set it, so it tells when a file was copied or put back. Undefined where the platform has none.
    */
   changedMsOf(path: string): number | undefined;
   /** The clock by which files are stamped. */

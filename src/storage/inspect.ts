@@ -1,6 +1,6 @@
 /**
  * Looks at a data directory without changing it and without the lock: for people, while the node is down. It reads
- * with the same code as a start, and then on, to see all that is wrong and not only the first of it.
+ * with the same code as a start, and then reads on, to find every problem and not only the first.
  *
  * @module
  */
@@ -67,7 +67,7 @@ export interface Inspection {
   readonly owner: FileOwner | undefined;
   readonly segments: readonly InspectedSegment[];
   readonly snapshots: readonly InspectedSnapshot[];
-  /** All damage that can be seen, in files that are needed. What a start reports is the first. */
+  /** All damage that can be seen, in files that are needed. A start reports the first. */
   readonly damage: readonly Damage[];
   readonly tear: Tear | undefined;
   /** Files that a start removes: unfinished ones, and those that nothing depends on. */
@@ -168,7 +168,7 @@ export function inspectDirectory(
   };
 }
 
-/** For who wants to know of the pages only whether they are what was written. */
+/** For callers that only want to know whether the pages are what was written. */
 const NO_STATE: RestorableState = {
   restore(pages) {
     for (const _ of pages);
@@ -194,7 +194,7 @@ class PageCounter implements RestorableState {
   }
 }
 
-/** A damaged snapshot counts here: that segments before it are gone is no damage of its own. */
+/** A damaged snapshot counts here: missing segments before it are no extra damage. */
 function inspectSegments(directory: string, survey: Survey, snapshotIndex: number): InspectedSegment[] {
   const chain = findChain(directory, survey.segments, snapshotIndex);
   const inChain = new Set(chain.segments.map(({ sequence }) => sequence));

@@ -6,9 +6,10 @@
  * <pid> <notedMs> <CRC-32 of what stands before this, 8 hex digits>\n
  * ```
  *
- * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node changed its log last without being
- * able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a file that
- * was changed after its last batch would be taken for one that was put back. If there is nothing to tell, the file is empty.
+ * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node last changed its log without
+ * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
+ * file that was changed after its last batch would be taken for one that was put back. If there is nothing to tell, the
+ * file is empty.
  *
  * @module
  */

@@ -122,7 +122,7 @@ export class LogContent {
   }
 }
 
-/** What a record's body says. @throws Error with one line where it says nothing that a writer writes */
+/** What a record's body says. @throws Error with one line for a body that no writer writes */
 export function decodeRecord(type: number, body: Uint8Array): RecordContent {
   const reader = new ByteReader(body);
   const content = readContent(type, reader);

@@ -25,7 +25,7 @@
  *
  * A record is valid if both CRCs match, it names the CRC of the record before it, and the length, the type and the
  * mark are possible. So the records of a log are a chain across its segments: one that is missing or stands in the
- * place of another is noticed at the next one. Two properties are what recovery (`segment_reader.ts`) rests on:
+ * place of another is noticed at the next one. Recovery (`segment_reader.ts`) rests on two properties:
  *
  * 1. *Nothing but a record looks like one.* The header's CRC covers the place of the record, its segment and a
  *    secret of this directory. A record that a client put into a value, or a copy of one, fails it at any other

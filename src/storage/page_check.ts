@@ -16,7 +16,7 @@ export class PageCheck {
   #headerBytes = 0;
   /** How much of the current page's payload is still to come. */
   #payloadLeft = 0;
-  /** Of all up to here. */
+  /** The CRC of everything so far. */
   #crc = 0;
   #totalBytes = 0;
   #isComplete = false;

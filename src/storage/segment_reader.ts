@@ -26,7 +26,7 @@
  * (d) Otherwise every sector of the record reached the disk and one of them changed later: damage, since
  *     the batch may well have been synced and acknowledged before.
  *
- * A valid header that names another record before it than the one that is there is damage in any case: its writer
+ * A valid header that names the wrong record before it is damage in any case: its writer
  * had written that other record before.
  *
  * Why a client cannot fool it: see the two properties in `log_format.ts`. Records are read one after the
@@ -135,7 +135,7 @@ export class SegmentReader {
   }
 
   /**
-   * For those who want to see what is behind damage: goes to the next valid header, or to the end, and takes what
+   * To see what is behind damage: goes to the next valid header, or to the end, and takes what
    * it says for granted.
    */
   skipFault(): void {
@@ -154,7 +154,7 @@ export class SegmentReader {
     return this.#vouchedBytes ?? this.#bytes.length;
   }
 
-  /** A segment gets its name when its first record is durable: without it, it lost that later. */
+  /** A segment gets its name when its first record is durable: if that record is missing, it was lost later. */
   #isCutShort(): boolean {
     return this.#offset === FILE_HEADER_BYTES && beginsWithHardState(this.#header);
   }
@@ -215,7 +215,7 @@ export class SegmentReader {
     return { kind: "damaged", problem };
   }
 
-  /** Where the first valid header after the current place is whose mark lies above it. */
+  /** The offset of the first valid header after the current place whose mark lies above that place. */
   #findWitness(): number | undefined {
     const bytes = this.#bytes;
     for (let at = this.#offset + RECORD_ALIGNMENT; at < bytes.length; at += RECORD_ALIGNMENT) {

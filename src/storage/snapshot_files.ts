@@ -1,7 +1,7 @@
 /**
  * The snapshots of a directory: the newest one, and those that are on their way to be it. A snapshot is in use when
- * its name is durable; only then go the older one and the segments that it makes superfluous. Those removals are not
- * made durable: recovery stands any of these files coming back.
+ * its name is durable; only then are the older one and the superfluous segments removed. Those removals are not
+ * made durable: recovery copes if any of these files comes back.
  *
  * @module
  */
@@ -115,7 +115,7 @@ export class SnapshotFiles {
     return path;
   }
 
-  /** From here there is no way back: the disk says already that this is the state. */
+  /** From here there is no way back: the disk already says that this is the state. */
   #restore(path: string, state: RestorableState): void {
     const { fileSystem, guard } = this.#settings;
     guard.attempt(() => {

@@ -10,7 +10,7 @@ import { encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
 import type { SnapshotSettings } from "./snapshot_writer.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
 
-/** So much is brought to the disk at once, so that the last sync has little left to do. */
+/** This much is synced at once, so that the last sync has little left to do. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
 /** What makes a received file the newest snapshot. */

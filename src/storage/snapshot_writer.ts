@@ -1,5 +1,5 @@
 /**
- * Writes the file of a snapshot, page by page, under another name than its own.
+ * Writes the file of a snapshot, page by page, under a temporary name.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import type { FileSystem } from "./file_system.ts";
 import { beginPageCrc, encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
 
-/** Small pages are gathered until there is so much to write. */
+/** Small pages are gathered until there is this much to write. */
 const FLUSH_BYTES = 256 * 1024;
 /** Most snapshots of a young cluster are no longer; the buffer of a long one grows soon. */
 const FIRST_BUFFER_BYTES = 8 * 1024;
@@ -95,7 +95,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   #flush(): void {
     if (this.#buffer.length === 0) return;
-    // If there is no room for it, what is on the disk of it is unknown: only abort() is left.
+    // If there is no room for it, nobody knows how much of it is on the disk: only abort() is left.
     this.#file.append(this.#buffer.view());
     this.#buffer.reset();
   }

@@ -1,11 +1,11 @@
 /**
  * The write-ahead log of one node: what Raft must not forget, in segments that only grow. Their bytes are specified in
- * `segment_format.ts` and `log_format.ts`, their way back after a crash in `recovery.ts`.
+ * `segment_format.ts` and `log_format.ts`, their recovery after a crash in `recovery.ts`.
  *
  * A batch is encoded into one buffer and written with one call; one sync makes it durable. When a segment is as large
- * as it may be, the next batch begins a new one. Everything unusual is done by the same step, the beginning of a new
- * segment: it leaves damage behind (its header says how much of the old segments counts), and it begins the log anew
- * after a snapshot. That step is one rename, so a crash leaves the old log or the new one.
+ * as it may be, the next batch begins a new one. One step, beginning a new segment, handles everything unusual: it
+ * leaves damage behind (its header says how much of the old segments counts), and it begins the log anew after a
+ * snapshot. That step is one rename, so a crash leaves the old log or the new one.
  *
  * @module
  */
@@ -50,7 +50,7 @@ export interface OpenSegment {
   readonly file: AppendFile;
   readonly sequence: number;
   readonly firstIndex: number;
-  /** What of it counts: all, but where a new segment must follow. */
+  /** How much of it counts: all of it, except where a new segment must follow. */
   readonly endBytes: number;
   readonly crc: number;
   readonly isSealed: boolean;
@@ -199,7 +199,7 @@ export class WriteAheadLog {
 
   /** Lets the log begin anew after `position`: what it held is void, or a snapshot stands for it. */
   beginAfter(position: LogPosition): void {
-    // What was appended of the hard state counts, also if there is no room for a new segment now.
+    // A hard state that was appended counts, even if there is no room for a new segment now.
     this.sync();
     this.#voided.push(...this.#closed.map(({ path }) => path));
     if (this.#current !== undefined) this.#voided.push(this.#current.file.path);
@@ -212,7 +212,7 @@ export class WriteAheadLog {
     this.#syncedBytes = 0;
     this.#last = position;
     this.#mustBegin = true;
-    // Not before it is known with which hard state: see `append`.
+    // Not until the hard state for it is known: see `append`.
     if (!this.#mustRejoin) this.#beginIfThereIsRoom();
   }
 
@@ -300,7 +300,7 @@ export class WriteAheadLog {
     return { fileOffset: this.#endBytes + this.#writer.length, syncedBytes: this.#syncedBytes, previousCrc };
   }
 
-  /** Writes what the writer holds, in as many calls as the file system makes of it. */
+  /** Writes what the writer holds, in as many calls as the file system needs. */
   #write(): void {
     const bytes = this.#writer.view();
     if (bytes.length === 0 || this.#current === undefined) return;
@@ -408,7 +408,7 @@ export function publishSegment(settings: LogSettings, sequence: number, bytes: U
   try {
     unfinished.append(bytes);
     return unfinished.publish(() => {
-      // To get its name changes a file. After a slow sync it would look like one that was put back.
+      // Renaming changes a file. After a slow sync it would look like one that was put back.
       if (fileSystem.nowMs() - writtenMs > CHANGED_AFTER_MS / 2) lock.note();
     });
   } catch (error) {
