@@ -42,7 +42,7 @@ export type Fault =
   | { readonly kind: "moveCluster"; readonly isClean: boolean }
   /** It is started with a copy of another node's directory; 0 is its own again. */
   | { readonly kind: "wrongDirectory"; readonly node: NodeId; readonly of: NodeId }
-  /** In its place starts a node of another cluster, until that one has gone. */
+  /** A node of another cluster starts in its place, until that one has gone. */
   | { readonly kind: "impostor"; readonly node: NodeId; readonly isThere: boolean }
   /** An option that was meant for one start stays in the unit file, or is taken out. */
   | {

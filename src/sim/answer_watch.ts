@@ -50,7 +50,7 @@ const EXCHANGES = [
   "RejoinRequest",
 ] as const;
 
-/** A request of `peer`, or the answer to it, as a number: it is asked for with every message. */
+/** A request of `peer`, or the answer to it, as a number, because it is looked up for every message. */
 function exchangeOf(peer: NodeId, type: PeerMessage["type"]): number {
   switch (type) {
     case "PreVoteRequest":

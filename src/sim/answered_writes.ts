@@ -1,6 +1,6 @@
 /**
- * When writes were answered: what a read has to have seen, if it says how old it is. The simulator keeps it by its own time,
- * the tests on real processes by that of the clients.
+ * When writes were answered: what a read has to have seen, if it says how old it is. The simulator uses its own time
+ * for this, and the tests on real processes use that of the clients.
  *
  * @module
  */
@@ -13,7 +13,7 @@ export interface AnsweredWrite {
 }
 
 export class AnsweredWrites {
-  /** Each is of a later entry, and was answered later, than the one before. */
+  /** Each has a later entry and a later answer than the one before. */
   readonly #newest: AnsweredWrite[] = [];
 
   /** The write at `index` was answered at `atMs`. */

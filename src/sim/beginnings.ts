@@ -43,7 +43,7 @@ export function openDirectory(
   return DataDirectory.open(disk, path, { clusterId: "sim", node }, options, store);
 }
 
-/** Makes a directory that of a node which has been there before, and need not find out that the cluster is new. */
+/** Prepares a directory as if its node had run before, so that it need not find out that the cluster is new. */
 export function beginDirectory(directory: DurableStorage & { close(): void }): void {
   directory.append({ sequence: 0, hardState: { currentTerm: 0, votedFor: 0 }, entries: [] });
   directory.close();

@@ -1,13 +1,13 @@
 /**
- * Many seeds, one after the other, and what they add up to: faults and operations are counted, so that it is
- * visible that they did happen.
+ * Many seeds, one after the other, and what they add up to: faults and operations are counted, to show that they did
+ * happen.
  *
  * @module
  */
 import type { Mutant } from "./mutant.ts";
 import type { Failure, RunResult } from "./run.ts";
 
-/** One run in so many is run twice: the two must be the same. The first is among them. */
+/** At this interval a run is repeated, beginning with the first. Both times must give the same result. */
 const RUNS_PER_REPEAT = 50;
 
 /** Runs one seed: by itself, in a scenario, or with the client library. */
@@ -22,7 +22,7 @@ export interface FailedSeed {
   readonly failure: Failure;
 }
 
-/** What a campaign takes in of a run. */
+/** The parts of a run's result that a campaign uses. */
 export type Outcome = Pick<
   RunResult,
   "seed" | "failure" | "simulatedMs" | "events" | "faults" | "operations"
@@ -59,7 +59,7 @@ export async function* campaign(firstSeed: number, count: number, run: Runner): 
   }
 }
 
-/** The same run again; what differs is a failure of its own, and the worst: no other seed can be trusted. */
+/** Repeats a run. A difference is a failure of its own, and the worst: no other seed can be trusted. */
 async function repeated(first: RunResult, run: Runner): Promise<RunResult> {
   const again = await run(first.seed, { records: false });
   if (again.traceHash === first.traceHash && again.failure?.detail === first.failure?.detail) return first;

@@ -203,7 +203,8 @@ export class Checker {
       this.#votes.check(node, persist.hardState);
       memory.hardState = persist.hardState;
     }
-    // What waited for room on a full disk may be written when a snapshot stands for it already: that replaces nothing.
+    // A batch that waited for room on a full disk may be written when a snapshot stands for it already: that replaces
+    // nothing.
     const entries = allSinglesOf(persist.entries).filter(({ index }) => index > memory.snapshotIndex);
     const first = entries[0];
     if (first === undefined) return;
@@ -265,7 +266,7 @@ export class Checker {
       );
     }
     this.#executedAt.set(write, entry.index);
-    // What else there is writes to no key that is read there.
+    // Other commands write to no key that is read there.
     if (isSingleWrite(command.command)) this.reads.noteWrite(entry.index, decodeCommand(entry.data));
   }
 
@@ -415,7 +416,7 @@ export class Checker {
     );
   }
 
-  /** Who held it once and has lost it counts: it was promised, and the others must not forget it. */
+  /** A node that held it once and has lost it counts: it was promised, and the others must not forget it. */
   #holders(voters: readonly NodeId[], index: number, term: number): number {
     return voters.filter((voter) => {
       const { durable, lost } = this.#memoryOf(voter);

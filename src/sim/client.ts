@@ -40,7 +40,7 @@ export interface ClientSettings {
 
 /** One operation on its way. */
 interface Operation {
-  /** Undefined for what is not in the history. */
+  /** Undefined for an operation that is not in the history. */
   readonly historyId: number | undefined;
   readonly request: ClientRequest;
   readonly deadlineMs: number;
@@ -116,7 +116,7 @@ export class SimClient {
     this.#begin(request, this.#world.history.invoke({ client: this.id, key, kind: "get" }), onOver);
   }
 
-  /** Any other command, or question, to the store. What comes of it is for whoever asks to judge. */
+  /** Any other command, or question, to the store. The caller judges the result. */
   submit(command: Uint8Array, onOver: (outcome: ClientResponse | "unknown") => void): void {
     this.#begin({ type: "SubmitRequest", ...this.#nextWrite(), command }, undefined, onOver);
   }

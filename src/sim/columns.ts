@@ -1,5 +1,5 @@
 /**
- * A story with a column for each node, so that it can be seen who knew what when; and under it the logs, as Figure 7 of
+ * A story with a column for each node, to show who knew what when. The logs follow below it, as Figure 7 of
  * the paper draws them: the term of each entry.
  *
  * @module
@@ -12,7 +12,7 @@ const TIME_WIDTH = 10;
 const GAP = 2;
 const MIN_COLUMN = 9;
 
-/** What is said in a column, in fewer words than in a sentence. `@` is who is spoken to. */
+/** What is said in a column, in fewer words than in a sentence. `@` stands for the receiver. */
 const BRIEF: readonly (readonly [RegExp, string])[] = [
   [/^goes from \w+ to leader in term (\d+):.*/, "LEADS term $1"],
   [/^goes from \w+ to candidate in term (\d+):.*/, "stands in term $1"],
@@ -90,7 +90,7 @@ function rowsOf(lines: readonly { readonly atMs: number; readonly text: string }
   return rows;
 }
 
-/** Who does what; undefined for what befalls the network. */
+/** Who does what; undefined for an event of the network. */
 function cellsOf(text: string): Map<number, string> | undefined {
   const [, client, asked, request] = /^client (\d+) to node (\d+): (.*)$/.exec(text) ?? [];
   if (request !== undefined) return new Map([[Number(asked), `client ${client}: ${brief(request, "")}`]]);

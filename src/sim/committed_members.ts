@@ -81,7 +81,10 @@ export class CommittedMembers {
       : configurationIn(entry);
   }
 
-  /** What a node may believe in: the newest that is committed, and what any of these logs has after it. */
+  /**
+   * The configurations that a node may believe in: the newest committed one, and those that any of these logs has after
+   * it.
+   */
   inPlay(logs: Iterable<readonly Entry[]>): Configuration[] {
     const { newest } = this;
     const later = new Map<string, Configuration>();

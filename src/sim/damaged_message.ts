@@ -1,5 +1,5 @@
 /**
- * Messages as a node sends them in whose memory a bit has flipped: as they were, but for one number that is much too
+ * Messages from a node in whose memory a bit has flipped. They are unchanged, except for one number that is much too
  * large.
  *
  * @module
@@ -7,7 +7,7 @@
 import type { PeerMessage } from "../../packraft/mod.ts";
 import type { Random } from "../platform/virtual/random.ts";
 
-/** No cluster comes to these: they are refused wherever they stand (`src/raft/numbers.ts`). */
+/** No cluster reaches these numbers: they are refused wherever they stand (`src/raft/numbers.ts`). */
 const ABSURD: readonly number[] = [
   Number.MAX_SAFE_INTEGER,
   Number.MAX_SAFE_INTEGER - 1,
@@ -21,8 +21,8 @@ const ABSURD: readonly number[] = [
 const LARGE: readonly number[] = [2 ** 47, 2 ** 46, 2 ** 40, 2 ** 32, 2 ** 31, 2 ** 20];
 
 /**
- * Where a number that could be true makes a promise: it is believed, and harm is done (decision 0015). Here only absurd
- * ones are put.
+ * In these fields a number makes a promise. One that could be true is believed, and does harm (decision 0015). So they
+ * get only absurd numbers.
  */
 const PROMISES: readonly string[] = [
   "AppendEntriesRequest.leaderCommit",
@@ -33,7 +33,7 @@ const PROMISES: readonly string[] = [
 /** These have 32 bits. */
 const HASHES: readonly string[] = ["stateHash", "checksum"];
 
-/** `message` with one number damaged, and which. */
+/** Returns `message` with one number damaged, and says which. */
 export function withDamagedNumber(
   message: PeerMessage,
   random: Random,
@@ -48,7 +48,7 @@ export function withDamagedNumber(
   const value = HASHES.includes(name) ? random.below(2 ** 32) : random.pick(values);
   const old = record[name];
   if (!isFilled(old)) return { message: { ...record, [name]: value } as unknown as PeerMessage, what };
-  // Of an entry or a configuration: its index or its term.
+  // Damages the index or the term of an entry or a configuration.
   const at = random.below(old.length);
   const part = random.pick(["index", "term"]);
   const list = old.map((item, place) => place === at ? { ...item, [part]: value } : item);

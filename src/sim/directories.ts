@@ -8,10 +8,11 @@
  * - by the file system, where files were written over or replaced by copies (`directory_opening.ts`);
  * - by any majority of the others, where the node has begun another life since (`lives.ts`).
  *
- * An image of the disk that is put back within one life shows nothing, and nobody may be alive who could tell. So such a
- * one is put back only where there are witnesses: a majority of the others holds all that the node has forgotten, and no
- * vote is among that. Then its leader, if it still leads, must find out; and if it does not lead any more, nothing may
- * come of it. Without witnesses it is a lost disk that says it is whole, of which nothing is promised.
+ * An image of the disk that is put back within one life shows nothing, and nobody may be alive who could tell. So such
+ * an image is put back only where there are witnesses: a majority of the others holds all that the node has forgotten,
+ * and no vote is among that. Then its leader, if it still leads, must find out; and if it does not lead any more,
+ * nothing may come of it. Without witnesses it is a lost disk that says it is whole, and drafty promises nothing for
+ * that.
  *
  * @module
  */
@@ -50,7 +51,7 @@ export interface DirectoriesWorld extends ImpostorWorld {
   /** Whether members are changing. */
   readonly isChanging: boolean;
   configurationsInPlay(): readonly Configuration[];
-  /** Whether the cluster can bear it that this node forgets something. */
+  /** Whether the cluster can cope if this node forgets something. */
   mayForget(node: NodeId): boolean;
 }
 
@@ -62,7 +63,7 @@ interface Backup {
   readonly hardState: HardState;
 }
 
-/** The time of a file tells of a change that came later than this after the last write (`directory_opening.ts`). */
+/** The time of a file reveals a change that came later than this after the last write (`directory_opening.ts`). */
 const NOTICED_AFTER_MS = 1_000;
 /** No message is under way for longer. */
 const NOTICES_ARRIVE_WITHIN_MS = 15_000;
@@ -99,7 +100,7 @@ export class Directories {
     this.#impostors.clear();
   }
 
-  /** Whether drafty promises anything of what would follow. */
+  /** Whether drafty promises anything about what would follow. */
   mayDo(fault: DirectoryFault): boolean {
     const { nodes, soundness, hasBegun, isChanging, queue } = this.#world;
     switch (fault.kind) {

@@ -1,6 +1,6 @@
 /**
  * All entries that were ever durable anywhere: two of the same term at the same index must be the same, and follow the
- * same (log matching).
+ * same entry (log matching).
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * The calls and returns of operations in the order in which they happened, from which operations can be taken and
- * to which they come back, last taken first. Both take a few steps whatever the length: an entry that was taken out
- * still knows its neighbours (Knuth's "dancing links").
+ * The calls and returns of operations in the order in which they happened. Operations can be taken out and put back,
+ * the last taken first. Both take a few steps whatever the length: an entry that was taken out still knows its
+ * neighbours (Knuth's "dancing links").
  *
  * Operations are numbers from 0 in the order of their calls. Entry 0 is the head; operation i has its call at
  * entry 2i + 1 and its return at entry 2i + 2.
@@ -51,8 +51,8 @@ export class EventList {
   }
 
   /**
-   * The next operation after `operation` (from the start without one) that was called before any return. May
-   * be asked of an operation that was just taken.
+   * The next operation after `operation` (from the start without one) that was called before any return. Also works for
+   * an operation that was just taken.
    */
   after(operation: number | undefined): number | undefined {
     const entry = this.#next[operation === undefined ? 0 : 2 * operation + 1] ?? 0;
@@ -73,7 +73,7 @@ export class EventList {
   }
 
   remove(operation: number): void {
-    // The return first: so the call, which goes last, knows what really follows, and `after` may be asked of it.
+    // Unlink the return first. Then the call, which goes last, knows what really follows, and `after` works for it.
     this.#unlink(2 * operation + 2);
     this.#unlink(2 * operation + 1);
   }

@@ -6,8 +6,8 @@
  * events tie or swap, and a stale read could then pass for a concurrent one.
  *
  * A scan of all pairs (`data`) is recorded as one get of every key, all invoked before its request goes out and
- * all completed when its answer is in. That each key by itself was current is then judged; that the scan saw
- * all keys at the same moment is not.
+ * all completed when its answer is in. The judge then checks that each key by itself was current, but not that the scan
+ * saw all keys at the same moment.
  *
  * @module
  */
@@ -75,9 +75,9 @@ export class HistoryRecorder {
   }
 
   /**
-   * Notes the answer to a call: of a get the value, or undefined for a missing key; of a delete whether there
-   * was something to delete; of a put undefined. Throws a RangeError for an id that does not wait for an answer
-   * and for an answer that its operation cannot have: a history with a hole in it would judge nothing.
+   * Notes the answer to a call. For a get that is the value, or undefined for a missing key. For a delete it is whether
+   * there was something to delete, and for a put it is undefined. Throws a RangeError for an id that does not wait for
+   * an answer and for an answer that its operation cannot have: a history with a hole in it would judge nothing.
    */
   complete(id: number, output: string | boolean | undefined): void {
     const operation = this.#waiting(id);

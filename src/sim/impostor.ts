@@ -1,7 +1,7 @@
 /**
- * A node of another cluster in the place of one of this: somebody has started it with the wrong directory, or another
- * cluster has got its address. It has the same id, the same members at the same addresses, a longer log and a higher
- * term, so that it would win every election. What tells it apart is the uid that its cluster was born with.
+ * A node of another cluster takes the place of a node of this one: somebody has started it with the wrong directory, or
+ * another cluster has got its address. It has the same id, the same members at the same addresses, a longer log and a
+ * higher term, so that it would win every election. The uid that its cluster was born with tells it apart.
  *
  * The checker does not look at it: nothing is promised of that cluster here.
  *
@@ -86,7 +86,7 @@ export class Impostor {
     const directory = this.#machine.open(new Store());
     const hardState = { currentTerm: ITS_TERM, votedFor: node };
     directory.append({ sequence: 1, hardState, entries });
-    // A batch can say of those before it only that they are committed.
+    // A batch can only mark earlier batches as committed.
     directory.append({ sequence: 2, hardState: undefined, entries: [], commitIndex: ITS_ENTRIES });
     directory.sync();
     this.#machine.disk.killProcess();

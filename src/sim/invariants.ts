@@ -1,6 +1,6 @@
 /**
  * What must hold in every run, by name, with where it is stated. "Raft" is the extended paper, "thesis" is
- * Ongaro's dissertation. What Figure 3 of the paper has a name for is called by it.
+ * Ongaro's dissertation. Invariants that Figure 3 of the paper names keep those names.
  *
  * @module
  */

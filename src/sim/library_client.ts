@@ -9,7 +9,7 @@ import { addressAt } from "./beginnings.ts";
 import { type ClientBug, VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "./world.ts";
 
-/** So many promises hang on one another, at most, between an event and what a client makes of it. */
+/** The longest chain of promises between an event and what a client makes of it. */
 const PROMISES_DEEP = 40;
 
 export class LibraryClient {
@@ -106,7 +106,7 @@ export class LibraryClient {
     });
   }
 
-  /** Whoever says that nothing was done must be right: the call is taken out of the history. */
+  /** A client that says that nothing was done must be right: the call is taken out of the history. */
   async #call(id: number, run: () => Promise<void>): Promise<boolean> {
     this.#underWay++;
     try {

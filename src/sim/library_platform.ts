@@ -13,7 +13,7 @@ import { packetsIn } from "./questions.ts";
 export interface ClientBug {
   /** What is sent instead. */
   readonly request?: (packet: Packet) => Packet;
-  /** What is understood instead; `asked` is what it answers. */
+  /** The response that the client gets instead; `asked` names the request that it answers. */
   readonly response?: (packet: Packet, asked: string | undefined) => Packet;
 }
 

@@ -4,10 +4,10 @@
  *
  * Each key is judged by itself: a history is linearizable if and only if its part on each object is (Herlihy and
  * Wing 1990), and keys are independent objects. Horn and Kroening call this P-compositionality; it turns one
- * search that is exponential in the concurrency of all clients into many short ones. How one key is searched is
- * told in `register_search.ts`.
+ * search that is exponential in the concurrency of all clients into many short ones. `register_search.ts` explains the
+ * search for one key.
  *
- * A violation is explained by the shortest bad prefix. Every prefix of a linearizable history is linearizable, so
+ * The shortest bad prefix explains a violation. Every prefix of a linearizable history is linearizable, so
  * there is one answer with which it first goes wrong, and bisection over the answers finds it. Operations that are
  * not answered within a prefix count as unknown there.
  *

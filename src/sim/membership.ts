@@ -1,9 +1,9 @@
 /**
  * The members of a simulated cluster over time: what the operator changes, and how much of the cluster may be damaged.
  *
- * Nobody can lead a cluster of which a majority has lost its memory, and nobody is to blame for that but the hand that
- * did it. So before a disk is damaged or a member is removed it is made sure that every configuration that any node may
- * believe in keeps a majority of sound voters, its learners counted as if they were voters already.
+ * Nobody can lead a cluster of which a majority has lost its memory, and the nodes are not to blame for that. So before
+ * the simulator damages a disk or removes a member, it makes sure that every configuration that any node may believe in
+ * keeps a majority of sound voters, its learners counted as if they were voters already.
  *
  * @module
  */
@@ -34,7 +34,7 @@ export interface MembershipWorld {
   readonly hasBegun: boolean;
 }
 
-/** A lost disk under a fresh registration is as good as none: half of those who come back have one. */
+/** A lost disk under a fresh registration is as good as none: half of the nodes that come back have one. */
 const COMES_BACK_EMPTY = 0.5;
 
 export class Membership {
@@ -63,7 +63,7 @@ export class Membership {
     return isMajority(sound, this.#world.configurationsInPlay());
   }
 
-  /** Whether something is under way of which it is not known yet which configurations will come of it. */
+  /** Whether a change is under way, and it is not known yet which configurations will come of it. */
   get isChanging(): boolean {
     return this.#operator.isBusy;
   }
@@ -90,7 +90,7 @@ export class Membership {
         this.#operator.change({ kind: "deregister", id: fault.node }, () => {});
         return true;
       case "moveMember":
-        // One that has not begun needs an answer of all others, and is no help in telling them where this one is.
+        // A node that has not begun needs an answer from all others, and is no help in telling them where this one is.
         if (!isMember || !this.isSound([fault.node, ...notBegun])) return false;
         this.#move(fault.node);
         return true;

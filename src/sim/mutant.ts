@@ -1,6 +1,6 @@
 /**
  * How a bug is put back, for a simulation that must notice it: a rule of Raft replaced, or one of the seams between
- * a server and its world tampered with. Nothing here is known to the server itself.
+ * a server and its world tampered with. The server itself knows nothing of this.
  *
  * @module
  */
@@ -33,7 +33,7 @@ export interface Mutant {
   readonly hasOneClock?: boolean;
   /** Whether a node that has started again shows the others the same times as before. */
   readonly clocksBeginAlike?: boolean;
-  /** The scenario in which the bug shows itself, for one that seeds by chance do not lead to. */
+  /** The scenario in which the bug shows itself, if random seeds do not lead to it. */
   readonly scenario?: string;
   /** What to change in the settings drawn from a seed, so that the bug has its occasion. */
   readonly settings?: SettingsOverride;
@@ -50,9 +50,9 @@ export interface MutantHooks {
   readonly persist?: (persist: Persist) => Persist;
   /** Whether this batch is reported as durable without a sync. */
   readonly skipsSync?: (persist: Persist) => boolean;
-  /** What a node believes to have read back from its log. */
+  /** What a node believes it has read back from its log. */
   readonly readBack?: (entries: readonly Entry[]) => readonly Entry[];
-  /** What a restarted node believes to have recovered. */
+  /** What a restarted node believes it has recovered. */
   readonly recover?: (recovered: Recovered) => Recovered;
   /** Something done to a node right after it has (re)started. */
   readonly afterStart?: (replica: StoreReplica, recovered: Recovered) => void;
@@ -60,7 +60,7 @@ export interface MutantHooks {
   readonly send?: (message: PeerMessage, to: NodeId, view: RaftView) => PeerMessage | undefined;
   /** The message that is taken in instead, or none. */
   readonly receive?: (message: PeerMessage, from: NodeId, view: RaftView) => PeerMessage | undefined;
-  /** In which life a node is taken to speak that says it is in `life`. */
+  /** The life that the receiver assumes for a node that says it is in `life`. */
   readonly lifeOf?: (life: number, from: NodeId, view: RaftView) => number;
   /** What a node answers to a request without asking anyone, or undefined to go on as usual. */
   readonly answer?: (request: ClientRequest, replica: StoreReplica) => ClientResponse | undefined;

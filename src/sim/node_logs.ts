@@ -8,7 +8,7 @@ import type { World } from "./world.ts";
 
 export interface NodeLog {
   readonly node: NodeId;
-  /** Whether it runs: of one that does not, the rest is empty. */
+  /** Whether the node runs. If it does not, the other fields are empty. */
   readonly isUp: boolean;
   /** A snapshot stands for all entries up to this one. */
   readonly snapshotUpTo: number;

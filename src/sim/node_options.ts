@@ -15,7 +15,7 @@ import type { Settings } from "./settings.ts";
 
 const DEFAULTS = defaultClusterConfig();
 const MAX_PENDING_REQUESTS = 1_000;
-/** Longer than any run: what the clock of one life has shown, that of another never does. */
+/** Longer than any run: the clocks of two lives never show the same time. */
 const CLOCKS_APART_MS = 2 ** 40;
 
 const CLUSTER = "sim";
@@ -57,7 +57,10 @@ export function nodeOptions(
   };
 }
 
-/** The same as a node has them, but for what is small here so that its edges are met. `life` counts the processes. */
+/**
+ * The options of a real node, except that some sizes are small, so that runs meet their edges. `life` counts the
+ * processes.
+ */
 export function replicaOptions(
   options: ReplicaOptions,
   settings: Settings,

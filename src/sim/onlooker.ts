@@ -1,6 +1,6 @@
 /**
- * A reader who sits on each machine and asks it, after everything that it does, for what it has and how old that is. Only
- * the checker gets to know: no message is sent, so that a run is the same with and without it.
+ * A reader that sits on each machine and asks it, after everything that it does, for what it has and how old that is.
+ * Only the checker learns the answer: no message is sent, so that a run is the same with and without it.
  *
  * @module
  */

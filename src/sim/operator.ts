@@ -1,6 +1,6 @@
 /**
  * A simulated operator: adds, removes and moves members and lets others lead, as a person with the command line does.
- * One thing at a time, and it is tried again until it is answered or takes too long.
+ * It does one thing at a time, and tries again until it has an answer or that takes too long.
  *
  * @module
  */
@@ -50,7 +50,7 @@ export class Operator {
     return this.#underWay > 0;
   }
 
-  /** Asks for a change of the members. Without a limit it is asked for until there is an answer. */
+  /** Asks for a change of the members. Without a limit it asks until there is an answer. */
   change(change: MemberChange, ended: (outcome: WishOutcome) => void, limitMs = DEADLINE_MS): void {
     const { host, peerPort, clientPort } = change.kind === "deregister"
       ? { host: "", peerPort: 0, clientPort: 0 }
@@ -87,8 +87,9 @@ export class Operator {
     const { queue } = this.#world;
     if (queue.nowMs >= wish.deadlineMs) return this.#end(wish, "unknown");
     const attempt = ++wish.attempt;
-    // Whoever asks again has closed the connection of the time before: what has not arrived by then never does. A change
-    // of the members has no session, so a copy that came seconds later would move a member back to where it was.
+    // An operator that asks again has closed its previous connection, so a request that has not arrived by then never
+    // does. A change of the members has no session, so a copy that came seconds later would move a member back to where
+    // it was.
     const isOpen = () => !wish.isOver && wish.attempt === attempt;
     this.#world.ask(0, node, wish.request, (response) => {
       if (isOpen()) this.#handle(wish, response);

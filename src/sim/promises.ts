@@ -48,7 +48,7 @@ function brokenPromise(
     case "AppendEntriesResponse":
       if (currentTerm < term) return speaksOf(term);
       // Entries that came and were replaced by a newer leader's within one batch are never on the disk by
-      // themselves. Their acknowledgement is one that was late: when it leaves, the newer term is durable.
+      // themselves. Their acknowledgement is merely late: when it leaves, the newer term is durable.
       return !message.success || message.matchIndex <= durable.length || message.requestTerm < currentTerm
         ? undefined
         : `acknowledges entry ${message.matchIndex} when only entry ${durable.length} is`;

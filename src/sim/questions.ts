@@ -1,5 +1,5 @@
 /**
- * Sends single requests to single nodes, as a program does that has no client library.
+ * Sends single requests to single nodes, like a program without a client library.
  *
  * @module
  */

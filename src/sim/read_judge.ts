@@ -30,7 +30,7 @@ export class ReadJudge {
     else versions.push(version);
   }
 
-  /** An answer leaves a node, for whoever asked at `askedMs`. */
+  /** An answer leaves a node, for a client that asked at `askedMs`. */
   onAnswer(
     node: NodeId,
     request: ClientRequest,
@@ -43,7 +43,7 @@ export class ReadJudge {
     }
   }
 
-  /** A node has read `key`, given in hex, for somebody who asked at `askedMs`. */
+  /** A node has read `key`, given in hex, for a reader that asked at `askedMs`. */
   judge(
     node: NodeId,
     key: string,

@@ -144,7 +144,7 @@ class RegisterSearch {
   /** Fact 1. The value stays as it is, so one pass finds them all. */
   #placeObservers(): void {
     for (let i = this.#events.first; i !== undefined; i = this.#events.after(i)) {
-      // What needs a certain value, a get or a delete that found nothing, leaves it as it is.
+      // An operation that needs a certain value, a get or a delete that found nothing, leaves it as it is.
       if (at(this.#answered, i).needs === this.#value) this.#placeAnswered(i);
     }
   }
@@ -179,7 +179,7 @@ class RegisterSearch {
     return [before, between].every((value) => value === this.#value || !this.#isLost(value));
   }
 
-  /** Whether a value is needed that nobody is left to write. */
+  /** Whether a value is still needed, but no operation is left to write it. */
   #isLost(value: number): boolean {
     return at(this.#readersLeft, value) > 0 && at(this.#writersLeft, value) === 0;
   }

@@ -76,7 +76,7 @@ export function prepareRun(options: RunOptions): { world: World; plan: readonly 
     records: options.records ?? false,
   });
   for (const { atMs, fault } of plan) {
-    // What would end later ends when all is healed.
+    // A fault that would end later ends when all is healed.
     if (atMs < settings.safetyMs) world.queue.at(atMs, () => world.apply(fault));
   }
   return { world, plan };
@@ -113,7 +113,7 @@ export function failureOf(world: World, phases: () => void): Failure | undefined
   }
 }
 
-/** Throws on what is no violation. */
+/** Throws any error that is not a violation. */
 export function failureFrom(error: unknown, world: World): Failure {
   if (!(error instanceof Violation)) throw error;
   return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
@@ -160,9 +160,9 @@ export function livenessPhase(world: World, random: Random): void {
 }
 
 /**
- * Who is to be healed. Either all members: a cluster that was moved needs the answers of all. Or only a majority that
- * remembers everything, of each configuration that may be in force, and some of those that have forgotten something:
- * they find their way back with its help alone.
+ * Chooses the nodes to heal. Either all members: a cluster that was moved needs the answers of all. Or only a majority
+ * that remembers everything, of each configuration that may be in force, and some of those that have forgotten
+ * something: they find their way back with its help alone.
  */
 function coreOf(world: World, random: Random): NodeId[] {
   const inPlay = world.configurationsInPlay();
@@ -222,7 +222,7 @@ function readAll(world: World): void {
 function checkDurability(world: World, core: readonly NodeId[]): void {
   for (const node of membersAmong(world, core)) {
     const view = world.machine(node).view();
-    // That a snapshot stands for what was applied up to there is checked when a node starts from it or installs it.
+    // When a node starts from a snapshot or installs it, the checker verifies that it stands for what was applied.
     for (let index = (view?.snapshot.index ?? 0) + 1; index <= world.checker.committedUpTo; index++) {
       const applied = world.checker.appliedAt(index);
       if (applied === undefined || view?.log.termAt(index) === applied.term) continue;

@@ -45,7 +45,7 @@ import { World } from "./world.ts";
 
 export interface ScenarioOptions {
   readonly nodes: number;
-  /** What is to be seen, in one sentence. */
+  /** What the scenario shows, in one sentence. */
   readonly says: string;
   /** Where it is stated, or where it went wrong. */
   readonly source: string;
@@ -70,8 +70,8 @@ export interface ScenarioResult extends RunResult {
 export interface ScenarioRunOptions {
   readonly mutant?: Mutant;
   /**
-   * Whether the play goes on when something is not as expected: so that it is seen what comes of it, a promise of Raft that
-   * breaks. By default it ends there.
+   * Whether the play goes on when something is not as expected, to show which promise of Raft breaks as a result. By
+   * default it ends there.
    */
   readonly goesOn?: boolean;
   readonly records?: boolean;

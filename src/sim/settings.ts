@@ -36,7 +36,7 @@ export interface FaultRates {
   readonly moveCluster: number;
   /** An option that was meant for one start stays in the unit file. */
   readonly flagLeft: number;
-  /** A node of another cluster starts in the place of one of this. */
+  /** A node of another cluster starts in the place of a node of this one. */
   readonly impostor: number;
   /** A node is started with the directory of another. */
   readonly wrongDirectory: number;
@@ -52,7 +52,7 @@ export interface Settings {
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   readonly clients: number;
-  /** How many use all of the store, not only single keys. */
+  /** How many clients use all of the store, not only single keys. */
   readonly storeClients: number;
   readonly keys: number;
   /** The mean pause of a client between two operations. */
@@ -166,7 +166,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
       wrongDirectory: 0,
       newState: 0,
     },
-    // Drawn apart, so that all else stays as it is for the seed.
+    // Drawn separately, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,

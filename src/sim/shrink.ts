@@ -16,7 +16,7 @@ import type { Settings } from "./settings.ts";
 
 export interface ShrinkLimits {
   readonly maxRuns: number;
-  /** The most simulated events in all runs together: what a run costs is its events. */
+  /** The most simulated events in all runs together: events are the cost of a run. */
   readonly maxEvents: number;
 }
 
@@ -45,7 +45,7 @@ export function shrink(options: RunOptions, failed: RunResult, limits: ShrinkLim
   for (let step = steps.next();; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** The same, run by run. Whoever answers a step with "enough" gets what has come out by then. */
+/** The same, run by run. A caller that answers a step with "enough" gets the result so far. */
 export function* shrinking(
   options: RunOptions,
   failed: RunResult,
@@ -86,7 +86,7 @@ class Search {
     return this.#optionsWith(this.#settings, this.#plan);
   }
 
-  /** What was to come after the failure has no part in it. */
+  /** Faults that were planned for after the failure have no part in it. */
   *dropLaterFaults(): Steps<void> {
     const atMs = this.#failed.failure?.atMs ?? Infinity;
     const plan = this.#plan.filter((action) => action.atMs <= atMs);
@@ -94,7 +94,7 @@ class Search {
     yield* this.#try({ ...this.#settings, safetyMs }, plan);
   }
 
-  /** Leaves out parts of the plan, first halves, at last single faults. */
+  /** Leaves out parts of the plan, first halves, and in the end single faults. */
   *thinOut(): Steps<void> {
     let parts = 2;
     while (this.#plan.length > 0 && !this.#isExhausted) {
@@ -173,7 +173,7 @@ const CALMING: readonly Calming[] = [
   ({ thinkMs }) => thinkMs < 5_000 ? { thinkMs: thinkMs * 2 } : undefined,
 ];
 
-/** Whether a fault concerns only nodes that there are. */
+/** Whether a fault concerns only nodes that exist. */
 function within(nodes: number): (action: Action) => boolean {
   return ({ fault }) => {
     switch (fault.kind) {

@@ -51,7 +51,7 @@ export class SingleRequests {
     return this.#all.length - this.doneCount;
   }
 
-  /** Every write is of a client of its own: only a retry shares its session. */
+  /** Every write has a client of its own: only a retry shares its session. */
   put(key: string, value: string, node: NodeId): SingleRequest {
     const client = this.#nextClient();
     const historyId = this.#world.history.invoke({ client, key, kind: "put", input: value });
@@ -108,7 +108,7 @@ export class SingleRequests {
     single.isDone = true;
     const { history } = this.#world;
     const { request } = single;
-    // An old value is nothing wrong there: what it says of its age is judged when it leaves the node.
+    // An old value is not wrong there: its stated age is judged when it leaves the node.
     if (request.type === "GetRequest" && request.mode === "stale") history.drop(single.historyId);
     else history.complete(single.historyId, output);
   }

@@ -1,9 +1,9 @@
 /**
  * Which nodes remember all that they ever promised: the simulator's own account, of which no node knows anything.
  *
- * Nobody can lead a cluster of which a majority has lost its memory, and nobody is to blame for that but the hand that
- * did it. So nothing is done to a disk unless a sound majority is left. A node that has forgotten something needs that
- * majority to begin a new life, and is sound again when it takes part in it.
+ * Nobody can lead a cluster of which a majority has lost its memory, and the nodes are not to blame for that. So
+ * nothing is done to a disk unless a sound majority is left. A node that has forgotten something needs that majority to
+ * begin a new life, and is sound again when it takes part in it.
  *
  * @module
  */
@@ -80,7 +80,7 @@ export class Soundness {
     for (const node of this.#world.nodes) {
       const isSuperseded = (ownLife: number) =>
         inPlay.some(({ members }) => members.some(({ id, life }) => id === node && life > ownLife));
-      // This can hit a node that is whole: a question of its first start came seconds late, while it was silent.
+      // This can hit a node that is whole: a question from its first start came seconds late, while it was silent.
       const { life = 0 } = this.#world.checker.diskOf(node).hardState;
       if (isSuperseded(life) && !this.#forgetful.has(node)) this.forgets(node);
       const view = this.#world.machine(node).view();

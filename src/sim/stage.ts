@@ -104,7 +104,7 @@ export class Stage {
     return this.#letters.drop(filter);
   }
 
-  /** Delivers others in the place of messages, as a node sends them whose memory is damaged. */
+  /** Replaces messages with others, such as a node with damaged memory would send. */
   distort(change: MessageChange): Drop {
     return this.#letters.distort(change);
   }
@@ -269,7 +269,7 @@ export class Stage {
     );
   }
 
-  /** Loses what other leaders and candidates than `node` send: in time, only it can lead. */
+  /** Loses what leaders and candidates other than `node` send: in time, only it can lead. */
   silenceAllBut(node: NodeId): Drop {
     return this.drop((message, from) =>
       from !== node &&

@@ -25,7 +25,7 @@ export class StageMembers {
     this.#world = world;
   }
 
-  /** Registers a node and starts it, as an operator does who tries until it is done. */
+  /** Registers a node and starts it, like an operator that tries until it is done. */
   add(node: NodeId): void {
     const machine = this.#world.machine(node);
     const answer = this.#wish(`node ${node} is registered`, (ended) => {

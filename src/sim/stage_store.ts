@@ -119,7 +119,7 @@ export class StageStore {
     machine.start();
   }
 
-  /** How many pairs a node has, which sends all of them in as many pages as it takes. */
+  /** How many pairs a node has. It sends all of them, in as many pages as it takes. */
   countPairs({ at }: { readonly at: NodeId }): number {
     let [count, isWhole] = [0, false];
     this.#world.ask(0, at, { type: "DataRequest", mode: "leader" }, (answer) => {

@@ -31,7 +31,7 @@ const SPACES = ["", "db"];
 const FIRST_KEY = "s", LAST_KEY = "t";
 /** How long a client hears one node, at most. */
 const WATCHED_FOR_MS = 5_000;
-/** A node says something that often; else it is gone. */
+/** A node says something at least this often; otherwise it is gone. */
 const SILENCE_MS = 6_000;
 const PAUSE_MS = 100;
 
@@ -58,7 +58,7 @@ export class StoreClient {
   readonly #versions = new Map<string, number>();
   #lease = 0;
   #watch: WatchJudge | undefined;
-  /** Counts the nodes that it has asked to tell it: what an earlier one says it does not hear. */
+  /** Counts the nodes at which it has watched, so that it can ignore what an earlier one says. */
   #hearing = 0;
   #isBusy = false;
   #isStopped = false;
@@ -72,7 +72,7 @@ export class StoreClient {
     this.#space = random.pick(SPACES);
   }
 
-  /** Goes on until stopped. What it watches, it watches for ever. */
+  /** Goes on until stopped. Its watch goes on for ever. */
   start(): void {
     this.#think();
     this.#readToWatch();
@@ -147,7 +147,7 @@ export class StoreClient {
     if (dice < 0.2) return { ...PLAIN_MUTATION, kind: "setVersionstamped", key, ttlMs: 1_000 };
     const value = Uint8Array.of(this.#random.below(256), 0, 0, 0, 0, 0, 0, 0);
     const kind = this.#random.pick(["set", "set", "sum", "max"] as const);
-    // Now and then a number on what is none: the whole atomic is refused then.
+    // Now and then it sets a value that is not a number. An atomic that calculates with it is refused whole.
     const encoding = kind !== "set" || this.#random.chance(0.9) ? "u64" : "bytes";
     return { ...PLAIN_MUTATION, kind, key, value, encoding, ...this.#anyEnd() };
   }
@@ -191,7 +191,7 @@ export class StoreClient {
     space === this.#space && key >= encoder.encode(FIRST_KEY).toHex() &&
     key < encoder.encode(LAST_KEY).toHex();
 
-  /** Whoever has read knows from where on he has to be told. */
+  /** Reads first, to learn where the watch has to begin. */
   #readToWatch(): void {
     this.#read(this.#anyRanges(), (index) => {
       if (index === undefined) return this.#later(() => this.#readToWatch());

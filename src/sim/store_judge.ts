@@ -1,5 +1,5 @@
 /**
- * Judges what the key-value store does with commands, and what those see who read and watch it.
+ * Judges what the key-value store does with commands, and what its readers and watchers see.
  *
  * Each write is told the index of its entry, and each read the entry after which it saw the store. So the order in which
  * everything took effect is known, over all keys, and need not be searched for. Two things are left to check: each did
@@ -50,7 +50,7 @@ export class StoreJudge {
   #time = { timeMs: 0, elapsedMs: 0 };
   #answeredUpTo = 0;
 
-  /** Whoever asks now is to see what all entries up to this one did. */
+  /** A client that asks now must see what all entries up to this one did. */
   get answeredUpTo(): number {
     return this.#answeredUpTo;
   }
@@ -154,7 +154,7 @@ export class WatchJudge {
   readonly #store: StoreJudge;
   readonly #client: number;
   readonly #isWatched: (change: ModelChange) => boolean;
-  /** What was told of an entry of which there is more to tell. */
+  /** The news so far of an entry that has more to come. */
   #pieces: string[] = [];
   /** Everything up to this entry has been told. */
   toldUpTo: number;
@@ -166,7 +166,7 @@ export class WatchJudge {
     this.toldUpTo = after;
   }
 
-  /** Returns false if the watch is over, for what is to be told next is not known where it was asked. */
+  /** Returns false if the watch is over, because the node that was asked does not know the next changes. */
   told({ version, changes, more, goneUpTo }: News): boolean {
     const expected = this.#store.nextChange(this.toldUpTo, this.#isWatched);
     if (goneUpTo > 0) {
@@ -207,7 +207,7 @@ export class WatchJudge {
   }
 }
 
-/** What a command comes to; undefined for one of which nothing is said, or that is none. */
+/** The outcome of a command; undefined if the model says nothing about it, or if it is not a command. */
 function carriedOut(model: StoreModel, command: Uint8Array): Outcome | undefined {
   const { atomic, grantLease, renewLease, endLease, dropSpace } = STORE_COMMANDS;
   if (command[0] !== 0) {

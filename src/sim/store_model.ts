@@ -1,6 +1,6 @@
 /**
- * The key-value store as it should look from outside, made as simply as can be: one sorted array of pairs, from which what is
- * past is taken at once. Keys and values are hex digits, which are in the order of the bytes.
+ * The key-value store as it should look from outside, made as simply as can be: one sorted array of pairs, from which
+ * expired pairs go at once. Keys and values are hex digits, which are in the order of the bytes.
  *
  * @module
  */
@@ -36,7 +36,7 @@ export interface ModelChange {
 export type Outcome = { done: number } | { failed: number[] } | { refused: string; mutation: number };
 
 export class StoreModel {
-  /** In the order of their keys. The array is never changed: who keeps it has the state of that moment. */
+  /** In the order of their keys. The array is never changed: a caller that keeps it has the state of that moment. */
   pairs: readonly ModelPair[] = [];
   readonly leases = new Map<number, { ttlMs: number; endsAtMs: number }>();
   #changes: ModelChange[] = [];
@@ -106,7 +106,7 @@ export class StoreModel {
       this.#changes = changes;
       return refused;
     }
-    // What came and went within the atomic nobody could see: each key is told of once, as it is in the end.
+    // Nobody could see the steps within the atomic. So each key is reported once, as it is in the end.
     const wasThere = ({ key }: ModelChange) =>
       before.some((pair) => pair.space === space && pair.key === key);
     const last = new Map(this.#changes.map((change) => [change.key, change]));
@@ -147,7 +147,7 @@ export class StoreModel {
     return this.pairs.find((pair) => pair.space === space && pair.key === key);
   }
 
-  /** What is past already is a deletion. */
+  /** Setting a pair that has already expired deletes it. */
   #set(pair: ModelPair): undefined {
     const isSame = ({ space, key }: ModelPair) => space === pair.space && key === pair.key;
     if (pair.expiresAtMs > 0 && pair.expiresAtMs <= this.#now.timeMs) {
@@ -168,7 +168,7 @@ export class StoreModel {
   }
 }
 
-/** The pairs of a range, as they are told when so much time had elapsed. */
+/** The pairs of a range, as they are reported at the given elapsed time. */
 export function rangeOf(
   pairs: readonly ModelPair[],
   space: string,
@@ -185,7 +185,7 @@ export function rangeOf(
   return { told, hasMore: taken.length < found.length };
 }
 
-/** The same of a pair that was read. */
+/** The same for a pair that was read. */
 export function toldOf(pair: StoredPair): string {
   const { key, value, encoding, version, expiresAtMs, ttlMs, lease } = pair;
   return [key.toHex(), value.toHex(), encoding, version, expiresAtMs, ttlMs, lease].join();

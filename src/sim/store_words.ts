@@ -11,7 +11,7 @@ export function wordsOfOutcome(outcome: Outcome): string {
   return `refused (${outcome.refused}, at mutation ${outcome.mutation + 1})`;
 }
 
-/** Of pairs as "key,value,encoding,version,expiresAtMs,lease". */
+/** Describes pairs given as "key,value,encoding,version,expiresAtMs,lease". */
 export function wordsOfPairs(pairs: readonly string[]): string {
   return pairs.map((pair) => {
     const [key = "", value = "", encoding, version, expiresAtMs, lease] = pair.split(",");
@@ -22,7 +22,7 @@ export function wordsOfPairs(pairs: readonly string[]): string {
   }).join(", ") || "nothing";
 }
 
-/** Of changes as "kind key value, kind key value". */
+/** Describes changes given as "kind key value, kind key value". */
 export function wordsOfChanges(changes: string): string {
   return changes.split(", ").map((change) => {
     const [kind, key = "", value = ""] = change.split(" ");
@@ -30,7 +30,7 @@ export function wordsOfChanges(changes: string): string {
   }).join(", ");
 }
 
-/** As text, where the bytes are that. */
+/** Shows the bytes as text, if they are text. */
 function shown(hex: string): string {
   const text = new TextDecoder().decode(Uint8Array.fromHex(hex));
   return /^[ -~]*$/.test(text) ? JSON.stringify(text) : `0x${hex}`;

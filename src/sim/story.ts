@@ -11,13 +11,13 @@ import type { Failure, RunResult } from "./run.ts";
 import { groupedLines } from "./story_groups.ts";
 import type { TraceKind, TraceLine } from "./trace.ts";
 
-/** So many lines between the first and the end, so that a whole story fits on a screen. */
+/** The most lines between the first and the end, so that a whole story fits on a screen. */
 const MAX_LINES = 18;
-/** Of the explanation at the end: of what clients saw, the answer that does not fit. */
+/** The most lines of the explanation at the end. For what clients saw, they show the answer that does not fit. */
 const MAX_DETAIL_LINES = 3;
-/** With so few, what else would be left out is told too. */
+/** A story with fewer lines than this also tells what it would otherwise leave out. */
 const FEW_LINES = 8;
-/** The last before the end stay, whatever they are about: one of them is the deed. */
+/** The last lines before the end stay, whatever they are about: one of them is the deed. */
 const LAST_LINES = 3;
 
 /** Promises to clients: where one is broken, what the clients said matters. */
@@ -31,7 +31,7 @@ const CLIENT_PROMISES: ReadonlySet<InvariantName> = new Set<InvariantName>([
 /** Promises that are judged when all is over: the last lines before that have nothing to do with it. */
 const IS_JUDGED_LATER: ReadonlySet<InvariantName> = new Set<InvariantName>(["durability", "determinism"]);
 
-/** What stays when there is too much: the more, the rather. */
+/** Decides which lines stay when there are too many: the greater the weight, the likelier. */
 const WEIGHTS: Readonly<Record<TraceKind, number>> = {
   note: 0,
   message: 1,
@@ -102,7 +102,7 @@ export function sentencesOfEnd({ invariant, detail, atMs }: Failure, lesson?: Le
   ];
 }
 
-/** Without what repeats itself and what does not concern the end. */
+/** Leaves out lines that repeat or do not concern the end. */
 function eventful(lines: readonly TraceLine[], failure: Failure | undefined): TraceLine[] {
   const withClients = failure === undefined || CLIENT_PROMISES.has(failure.invariant);
   const key = failure?.invariant === "linearizability" ? keyOf(failure.detail) : undefined;
@@ -144,7 +144,7 @@ function isVictory({ kind, text }: TraceLine): boolean {
   return kind === "role" && /candidate to leader .*: (?!1 of 1)/.test(text);
 }
 
-/** Without what came after the answer that does not fit, where the failure names one. */
+/** Leaves out the lines after the answer that does not fit, where the failure names one. */
 function upToTheCulprit(lines: TraceLine[], failure: Failure | undefined): TraceLine[] {
   const [, client, value] = /does not fit:\n *client (\d+) got (".*?"|nothing)/.exec(failure?.detail ?? "") ??
     [];
@@ -154,7 +154,7 @@ function upToTheCulprit(lines: TraceLine[], failure: Failure | undefined): Trace
   return culprit < 0 ? lines : lines.slice(0, culprit + 1);
 }
 
-/** So many letters after "node 1 to node 2: " tell a heartbeat from a vote. */
+/** This many letters after "node 1 to node 2: " tell a heartbeat from a vote. */
 const WORDS_OF_KIND = 6;
 
 /** The key that a linearizability failure is about, as requests write it. */
@@ -190,7 +190,8 @@ function weigher(failure: Failure | undefined, isEachFaultNeeded: boolean): (lin
   let isCommitTold = false;
   return ({ kind, text }) => {
     if (kind === "deed") return WEIGHTS.deed;
-    // Who could win is asked before each election, and what follows is the answer; heartbeats say that nothing happens.
+    // Nodes ask who could win before each election, and what follows is the answer; heartbeats say that nothing
+    // happens.
     if (/would (not )?(you )?vote|to preCandidate|preCandidate to follower|still lead/.test(text)) return 0;
     // Where a client asked in vain it asks again.
     if (/ask the leader|noLeader|leadershipLost/.test(text)) return 0.5;
@@ -200,7 +201,7 @@ function weigher(failure: Failure | undefined, isEachFaultNeeded: boolean): (lin
     if (isAboutVotes && term !== undefined && new RegExp(`term ${term}\\b`).test(text)) weight += 2;
     if (entry !== undefined && mentionsEntry(text, Number(entry))) weight += 3;
     if (kind === "fault" && isEachFaultNeeded) return weight;
-    // The first commit of the entry is what a later loss is measured by, however many others came before.
+    // A later loss is measured by the first commit of the entry, however many others came before.
     if (kind === "commit" && !isCommitTold && mentionsEntry(text, Number(entry))) {
       isCommitTold = true;
       return weight + 3;

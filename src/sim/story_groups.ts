@@ -17,7 +17,7 @@ const SHAPES = [
   /^()node (\d+)( (?:starts|is killed|loses power|has committed|removes).*)$/,
 ] as const;
 
-/** Of one node, and of several. */
+/** The forms for one node, and for several. */
 const VERBS: readonly (readonly [string, string])[] = [
   [" starts ", " start "],
   [" is killed", " are killed"],

@@ -34,7 +34,7 @@ export interface TraceLine {
 }
 
 export class Trace {
-  /** Whether lines are kept; without, `say` costs nothing but the hash. */
+  /** Whether lines are kept; if not, `say` costs nothing but the hash. */
   readonly isRecording: boolean;
   readonly lines: TraceLine[] = [];
   #low = 0x811c9dc5;

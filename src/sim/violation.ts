@@ -16,7 +16,7 @@ export class Violation extends Error {
   }
 }
 
-/** A node failed with an error that is none of its disk. */
+/** A node failed with an error that did not come from its disk. */
 export function crashOf(node: NodeId, error: unknown): Violation {
   const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
   return new Violation("no-crash", `node ${node} failed with ${detail}`);

@@ -11,7 +11,7 @@ export class VoteBook {
   /** By node and life, then by term. */
   readonly #votes = new Map<string, Map<number, NodeId>>();
 
-  /** Throws if `node` has voted for another than `votedFor` in this term and life; 0 is no vote. */
+  /** Throws if `node` has voted for a node other than `votedFor` in this term and life; 0 is no vote. */
   check(node: NodeId, { currentTerm, votedFor, life = 0 }: HardState): void {
     if (votedFor === 0) return;
     const page = `${node}/${life}`;

@@ -35,7 +35,7 @@ interface Asked {
   readonly askedMs: number;
 }
 
-/** Sums of times differ by less where they stand for the same moment. */
+/** Sums of times differ by less than this if they stand for the same moment. */
 const SAME_MOMENT_MS = 0.001;
 
 export class WatchedReplica extends Replica<ClientAsker, Store> {
@@ -112,7 +112,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   }
 
   /**
-   * Lets the onlooker ask, unless he would hear what he has heard: the same state, current since the same moment. What
+   * Lets the onlooker ask, unless it would hear the same again: the same state, current since the same moment. What
    * was answered meanwhile was answered after that moment.
    */
   #maybeShow({ lastApplied, ageMs = Infinity }: RaftView): void {
@@ -167,7 +167,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   }
 }
 
-/** A request whose bytes are its own: what it came in is read into again. */
+/** A request with its own bytes, because the buffer that it came in is used again. */
 function ownRequest(request: ReplicaRequest): ReplicaRequest {
   switch (request.type) {
     case "PutRequest":

@@ -292,8 +292,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   }
 
   mayForget(node: NodeId): boolean {
-    // Who has not begun yet remembers nothing either: a cluster of which a majority has no past cannot help anyone.
-    // And while members change, nobody knows yet of which nodes a majority is to be left.
+    // A node that has not begun yet remembers nothing either: a cluster of which a majority has no past cannot help
+    // anyone. And while members change, nobody knows yet which nodes must keep a majority.
     return this.soundness.sound.includes(node) && !this.isChanging && !this.directories.isOut(node) &&
       this.membership.isSound([node, ...this.soundness.notBegun]);
   }
@@ -365,7 +365,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     }
   }
 
-  /** A process at this end of the network that is none of the cluster's. */
+  /** A process at this end of the network that does not belong to the cluster. */
   process(end: End, name: string): Process {
     const { queue, streams } = this;
     const random = this.#processRandom;

@@ -13,9 +13,9 @@ import { MACHINE_RULES } from "./machine_rules.ts";
 export interface MachineSamples {
   /** Commands that change the state, best in different ways. */
   readonly commands: readonly Uint8Array[];
-  /** Questions whose answers tell of it. */
+  /** Questions whose answers show the state. */
   readonly questions: readonly Uint8Array[];
-  /** Questions for `subscribe`, if they are others. */
+  /** Questions for `subscribe`, if they differ. */
   readonly watched?: readonly Uint8Array[];
   /** How many histories it lives through; by default 20. */
   readonly histories?: number;

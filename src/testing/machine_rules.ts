@@ -23,7 +23,7 @@ export interface MachineRule {
 /** A command that is overwritten as soon as it was applied, as the log's memory may be. */
 const OVERWRITTEN = 0xa5;
 
-/** In the order of what is best mended first. */
+/** In the best order for mending them. */
 export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "no bytes make apply() throw", problemOf: whatApplyThrows },
   { rule: `a result has at most ${MAX_RESULT_BYTES} B`, problemOf: longResult },
@@ -126,7 +126,7 @@ function wrongDigest({ make, commands }: Trial): string | undefined {
   }
 }
 
-/** So much more or less costs nobody anything. */
+/** A difference of this size does not matter. */
 const SMALL_BYTES = 64 * 1024;
 
 function wrongSize({ make, commands }: Trial): string | undefined {
@@ -244,7 +244,7 @@ function changingQuestion(trial: Trial): string | undefined {
       if (walk.next().done !== true) walk.return?.();
       for (const _ of machine.query(question));
     } catch {
-      // That is how it says that this is no question.
+      // That is how it says that this is not a question.
     }
     const difference = differenceOf(before, stateOf(machine, trial), `after the question ${shown(question)}`);
     if (difference !== undefined) return difference;

@@ -1,5 +1,5 @@
 /**
- * Another time and other chance: what reads a clock, or throws dice, does something else in there.
+ * Another time and other chance: code that reads a clock, or throws dice, behaves differently there.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * The museum: in which scenario each bug is shown, and which promise is seen to break there. A reader of the paper
  * knows the scenario, and it takes milliseconds; a seed that happens to meet the bug takes luck, and has to be shrunk.
- * The tests hold each line of this, and that every bug has one.
+ * The tests check each line here, and that every bug has one.
  *
  * @module
  */

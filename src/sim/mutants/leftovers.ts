@@ -1,5 +1,6 @@
 /**
- * Bugs of what a node keeps and must forget: from a former leader, or from before a snapshot took its place.
+ * Bugs in which a node keeps something that it must forget: from a former leader, or from before a snapshot took its
+ * place.
  *
  * @module
  */

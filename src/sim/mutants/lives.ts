@@ -1,6 +1,6 @@
 /**
- * Bugs in how a node comes back that may have forgotten something. Each takes an exact schedule to do harm, so each has a
- * scenario.
+ * Bugs in how a node comes back after it may have forgotten something. Each takes an exact schedule to do harm, so each
+ * has a scenario.
  *
  * @module
  */

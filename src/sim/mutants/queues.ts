@@ -19,7 +19,7 @@ import { BUSY_CLIENTS } from "./occasions.ts";
 /** Where the next buffer, block or turn begins. */
 const EDGE = 8;
 
-/** At each edge the answer of the one before is given again, to another. */
+/** At each edge a request gets the answer of the request before it. */
 function slips(type: ClientResponse["type"]): MutantHooks {
   let count = 0;
   let last: ClientResponse | undefined;

@@ -15,7 +15,7 @@ class NoSessions extends Sessions {
   }
 }
 
-/** Comes back from a snapshot with the pairs, and without whose writes made them. */
+/** Comes back from a snapshot with the pairs, but without the sessions whose writes made them. */
 class SessionsLostWithSnapshot extends Store {
   override restore(pages: Iterable<Uint8Array>): void {
     super.restore(pages);

@@ -29,7 +29,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
       afterStart: (replica, recovered) => {
         const last = recovered.entries.at(-1);
         if (last === undefined) return;
-        // As if its leader had said so. Who led itself takes any other's word for it.
+        // As if its leader had said so. A node that was the leader itself takes any other node's word for it.
         const { id } = replica.view();
         const { votedFor } = recovered.hardState;
         replica.receive(votedFor !== 0 && votedFor !== id ? votedFor : id === 1 ? 2 : 1, {

@@ -1,5 +1,5 @@
 /**
- * Bugs of the key-value store, alike on every node: only whoever knows what it should do can notice.
+ * Bugs of the key-value store, alike on every node: only a judge that knows what the store should do can notice them.
  *
  * @module
  */
@@ -26,7 +26,7 @@ function storeWith(tamper: (machine: KeyValueMachine) => void): () => Store {
   };
 }
 
-/** Does another atomic than the one that was asked for. */
+/** Does a different atomic from the one that was asked for. */
 function otherAtomics(change: (atomic: Atomic) => Atomic): () => Store {
   const { number, schema } = STORE_COMMANDS.atomic;
   return storeWith((machine) => {
@@ -35,7 +35,7 @@ function otherAtomics(change: (atomic: Atomic) => Atomic): () => Store {
   });
 }
 
-/** Begins to tell elsewhere than where it was asked to. */
+/** Begins a watch at a different place from the one that was asked for. */
 function otherWatches(change: (watch: Watch) => Watch): () => Store {
   const { number, schema } = STORE_QUESTIONS.watch;
   return storeWith((machine) => {

@@ -1,5 +1,5 @@
 /**
- * Scenarios that are there for one bug of the museum each: as short as can be, so that it is plain what comes of it.
+ * Each of these scenarios shows one bug of the museum. It is as short as possible, to make the effect plain.
  *
  * @module
  */

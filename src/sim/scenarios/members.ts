@@ -299,7 +299,7 @@ export const MEMBER_SCENARIOS = [
     for (const node of [2, 3]) c.members.remove(node);
     c.members.untilVoters(c.leader, [1, 4, 5]);
     c.settle();
-    // What it starts with names nodes 1, 2 and 3; nodes 2 and 3 never answer, and of node 4 and 5 it has never heard.
+    // It starts with nodes 1, 2 and 3 as members. Nodes 2 and 3 never answer, and it has never heard of nodes 4 and 5.
     c.wipe(1);
     c.restart(1);
     c.elect();

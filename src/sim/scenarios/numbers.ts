@@ -1,5 +1,5 @@
 /**
- * Numbers that are damaged: whatever stands in a message, the cluster works afterwards.
+ * Numbers that are damaged: whatever a message holds, the cluster works afterwards.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import { withDamagedNumber } from "../damaged_message.ts";
 import { scenario } from "../scenario.ts";
 import type { Stage } from "../stage.ts";
 
-/** What a cluster is at while numbers are damaged, so that in time every node is hit in every role. */
+/** What a cluster is doing while numbers are damaged, so that in time every node is hit in every role. */
 const OCCASIONS: readonly ((c: Stage) => void)[] = [
   // Followers and a leader at work.
   (c) => {
@@ -67,7 +67,7 @@ export const NUMBER_SCENARIOS = [
       const damaged: string[] = [];
       const role = c.random.pick(ROLES);
       const damage = c.distort((message, from, to) => {
-        // Those that lead and follow talk most: the rare messages are to have their turn too.
+        // Leaders and followers send the most messages, but the rare messages must get their turn too.
         const isCommon = message.type.startsWith("AppendEntries");
         if (left === 0 || c.role(to) !== role || !c.random.chance(isCommon ? 0.05 : 0.5)) return undefined;
         left--;

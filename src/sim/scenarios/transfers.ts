@@ -1,5 +1,5 @@
 /**
- * Scenarios of leadership that is handed over, and of reads that others than the leader serve.
+ * Scenarios of leadership that is handed over, and of reads that nodes other than the leader serve.
  *
  * @module
  */
