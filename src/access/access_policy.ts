@@ -1,6 +1,6 @@
 /**
  * Who may do what at a node. Every door asks this policy: first who somebody is, once for a connection, and then for each
- * request whether he may do that.
+ * request whether that identity may make it.
  *
  * Without grants everybody may do everything. That is how a cluster on one machine begins.
  *
@@ -10,7 +10,7 @@ import type { ClientRequest } from "../../packraft/mod.ts";
 import type { Identity, Place } from "./identity.ts";
 import { type Lack, lackFor, type PairsOfLease } from "./request_rights.ts";
 
-/** What somebody shows of himself. */
+/** What a caller shows to prove its identity. */
 export interface Credentials {
   readonly token?: string | undefined;
   /** The name in a client's certificate, if the authority of the cluster has signed it. */
@@ -30,7 +30,7 @@ export interface AccessRefusal {
   readonly message: string;
 }
 
-/** Everybody, where nobody has to say who he is. */
+/** The identity of every caller, where no credentials are needed. */
 export const ANYBODY: Identity = { name: "anybody", role: "admin", places: "everywhere" };
 /** The process that the node runs in. It has the node's data and keys anyway. */
 export const OWN_PROCESS: Identity = { name: "the node's own process", role: "admin", places: "everywhere" };
@@ -53,7 +53,7 @@ export class AccessPolicy {
     return this.#grants === undefined;
   }
 
-  /** Who shows these credentials; undefined if nobody is known by them. A token counts before a certificate. */
+  /** The identity for these credentials; undefined if they are unknown. A token counts before a certificate. */
   identify({ token, certificateName }: Credentials): Identity | undefined {
     if (this.#grants === undefined) return ANYBODY;
     if (token !== undefined && token !== "") return this.#identifyToken(token, this.#grants);
@@ -70,7 +70,7 @@ export class AccessPolicy {
    * Why this identity may not do this; undefined if it may.
    *
    * @param pairsOfLease gives what goes with a lease. Undefined where another state machine has no keys: there a token
-   * that is limited to some does not do for its commands and questions
+   * that is limited to some keys is not enough for its commands and questions
    */
   refusalOf(
     identity: Identity | undefined,

@@ -76,14 +76,14 @@ function prefixIn({ space, prefix }: Place, wanted: string): Uint8Array | undefi
 
 const TEXT = 0x02, ESCAPED = 0xff;
 
-/** How tuples begin whose first part is a text that begins so. */
+/** The first bytes of tuples whose first part is a text with this prefix. */
 function startOfText(prefix: Uint8Array): Uint8Array {
   return Uint8Array.from([TEXT, ...Array.from(prefix).flatMap((byte) => byte === 0 ? [0, ESCAPED] : [byte])]);
 }
 
 /**
- * Whether a prefix ends with a whole part of a tuple, as all do that are not plain. What goes on with `ESCAPED` has a
- * longer part in its place: `["a"]` is no beginning of `["a\0b"]`, though its bytes are.
+ * Whether a prefix ends with a whole part of a tuple, as all do that are not plain. A key that goes on with `ESCAPED`
+ * has a longer part in its place: `["a"]` is not a prefix of `["a\0b"]`, though its bytes are.
  */
 function endsWithPart(space: string, prefix: Uint8Array): boolean {
   return space !== "" && prefix.length > 0;

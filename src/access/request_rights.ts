@@ -1,8 +1,9 @@
 /**
  * What a request of packraft needs: a role, and places that hold all its keys.
  *
- * Commands and questions of the store are read only for those who are limited to some places. What cannot be read, as
- * it comes from a later version or belongs to another state machine, is only for those who are not.
+ * Commands and questions of the store are decoded only for identities that are limited to some places. Some cannot be
+ * decoded, because they come from a later version or belong to another state machine. Only identities without such
+ * limits may send those.
  *
  * @module
  */
@@ -20,7 +21,9 @@ import {
 } from "../../packraft/mod.ts";
 import { ALL_KEYS, hasRole, holdsKey, holdsRange, type Identity, type Role } from "./identity.ts";
 
-/** What each request needs if it is not about keys. Whoever is known may ask how a node is and where the others are. */
+/**
+ * What each request needs if it is not about keys. Any known identity may ask how a node is and where the others are.
+ */
 const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   HelloRequest: "read",
   PingRequest: "read",
@@ -55,7 +58,7 @@ export interface LeasedKey {
 /** Gives all that goes with a lease. */
 export type PairsOfLease = (lease: number) => Iterable<LeasedKey>;
 
-/** To look through more of them, with each renewal, would keep others waiting. */
+/** Checking more keys than this at each renewal would keep others waiting. */
 const MAX_LEASED_KEYS = 10_000;
 
 /** What an identity lacks for a request; undefined if it may do it. */
@@ -144,8 +147,8 @@ function holdsQuestion(identity: Identity, question: Uint8Array): boolean {
 }
 
 /**
- * The number of a lease can be guessed. So who is limited to places may use one only if nothing else goes with it: to end
- * it would remove what others have set.
+ * The number of a lease can be guessed. So an identity that is limited to places may use one only if nothing else goes
+ * with it: ending it would remove what others have set.
  */
 function holdsLease(identity: Identity, pairs: Iterable<LeasedKey>): boolean {
   let left = MAX_LEASED_KEYS;

@@ -89,7 +89,7 @@ function grantOf(table: Table): Grant {
 function hashOf(table: Table): Uint8Array {
   const digits = table.text("sha256", 64);
   if (/^[0-9a-f]{64}$/.test(digits)) return Uint8Array.fromHex(digits);
-  // What stands here may be the token itself, so it is not shown.
+  // This value may be the token itself, so it is not shown.
   throw table.wrong("sha256", "is no SHA-256; give the 64 hex digits of the token's hash", "…");
 }
 

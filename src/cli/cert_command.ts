@@ -18,7 +18,7 @@ const DEFAULT_DIRECTORY = "tls";
 const AUTHORITY_DAYS = 3_650;
 const CERTIFICATE_DAYS = 365;
 const MAX_DAYS = 36_500;
-/** What a client's name may consist of: it becomes the name of a file. */
+/** The characters allowed in a client's name: it becomes the name of a file. */
 const CLIENT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 export async function runCert(given: Arguments, io: CliIo): Promise<number> {

@@ -16,7 +16,7 @@ const { X509Certificate: Certificate } = await import("node:crypto");
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----\n?/g;
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
-/** So much of the fingerprint names the key of an authority. */
+/** This much of the fingerprint names the key of an authority. */
 const ID_CHARACTERS = 8;
 
 export class CertificateFiles {
@@ -125,7 +125,7 @@ function writeNew(path: string, text: string): void {
   Deno.writeTextFileSync(path, text, { createNew: true, mode: FILE_MODE });
 }
 
-/** A reader sees the old file or the new one, and never a half. */
+/** A reader sees the old file or the new one, and never half of one. */
 function replace(path: string, text: string): void {
   const unfinished = `${path}.unfinished`;
   Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });

@@ -19,7 +19,7 @@ export interface PictureScreen extends Pick<CliIo, "isColourful"> {
   readonly rows?: number | undefined;
 }
 
-/** Where the log of every node begins that is drawn, and where the longest ends. */
+/** Where the drawn part of every log begins, and where the longest log ends. */
 interface Part {
   readonly after: number;
   readonly last: number;
@@ -30,7 +30,7 @@ const HEAD_COLUMNS = 17;
 /** The end of a log, and how far behind it is. */
 const TAIL_COLUMNS = 22;
 const FEW_ENTRIES = 30;
-/** With less, the figures of a node stand on a line of their own. */
+/** With fewer columns, the figures of a node get a line of their own. */
 const WIDE = 72;
 
 const MOODS = { well: "good", uneasy: "unsettled", down: "bad" } as const;
@@ -86,7 +86,9 @@ function rateOf(perSecond: number): string {
     : Math.round(perSecond).toLocaleString("en");
 }
 
-/** The line from the leader to a node that follows it; without one, or to one that does not, it is broken. */
+/**
+ * The line from the leader to a node that follows it. It is broken if there is no leader, or the node does not follow.
+ */
 function stemOf(
   { node, report }: NodePicture,
   at: number,

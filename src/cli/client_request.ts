@@ -33,7 +33,7 @@ export async function requestOf(given: Arguments): Promise<Request> {
   return { command, words, node: nodes[0] };
 }
 
-/** What other stores call something, and what does it here. */
+/** The words of other stores, and what to use here instead. */
 const WORDS_OF_OTHERS: Readonly<Record<string, string>> = {
   decr: 'drafty client atomic, with a line "sum K N"',
   expire: "drafty client put K V --ttl 10s",

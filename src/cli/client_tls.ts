@@ -10,7 +10,7 @@ import { hasToken } from "./credentials.ts";
 import { environmentVariable } from "./environment.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 
-/** Paths that go before those of the configuration. A command without one needs the first. */
+/** Paths that override those of the configuration. A command without one needs the first. */
 const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_TLS_KEY" } as const;
 
 type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
@@ -26,7 +26,7 @@ export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): Client
     return path === undefined ? [] : [[name, path]];
   });
   const paths: Paths = { ...configured, ...Object.fromEntries(named) };
-  // Who names a certificate believes that the connection is encrypted.
+  // A user who names a certificate believes that the connection is encrypted.
   const missing = (["ca", "cert", "key"] as const).find((name) => paths[name] === undefined);
   if (missing !== undefined && (paths.cert ?? paths.key) !== undefined) {
     throw new CommandError(

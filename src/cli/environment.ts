@@ -1,5 +1,5 @@
 /**
- * Variables of the environment. Each must stand in `tools/permissions.ts`, or the executable cannot see it.
+ * Variables of the environment. Each must be listed in `tools/permissions.ts`, or the executable cannot see it.
  *
  * @module
  */

@@ -57,7 +57,7 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
   const total = headers.reduce((sum, { pairs }) => sum + pairs, 0);
   if (isJson) io.out(jsonLine({ ok: true, pairs: total, spaces: headers, databases_left_out: leftOut }));
   else io.err(`exported ${counted(total, "pair")}, ${momentOf(headers.map(({ version }) => version))}\n`);
-  // Whoever keeps his data in Deno KV would believe that he has a backup.
+  // People who keep their data in Deno KV would believe that they have a backup.
   if (!isJson && leftOut.length > 0) {
     io.err(`these are the plain keys only; --everything also exports the databases: ${leftOut.join(", ")}\n`);
   }

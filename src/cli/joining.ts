@@ -79,7 +79,7 @@ function hasMember({ members }: Pick<Configuration, "members">, node: number, wa
   return members.some(({ id, role }) => id === node && (wanted === undefined || role === wanted));
 }
 
-/** Whether it may be otherwise soon. Another cluster, or a token that does not do, takes a person. */
+/** Whether the error may pass soon. Another cluster, or a wrong token, needs a person to fix it. */
 function isPassing(error: unknown): error is ClientError {
   return error instanceof ClientError && !(error instanceof OtherClusterError) &&
     !(error instanceof UnauthenticatedError);

@@ -32,7 +32,7 @@ const CLEAR_FROM_HERE = "\r\x1b[J";
 
 /** Members that Node's interface also has, in Deno too. */
 interface Readline extends Interface {
-  /** How many rows below its first one the line has its cursor. */
+  /** How many rows the cursor is below the first row of the line. */
   prevRows: number;
   clearLine(): void;
 }
@@ -148,7 +148,7 @@ export class LineEditor implements Disposable {
       if (this.#answer !== undefined) {
         this.#feed();
       } else if (this.#waiting.includes(CTRL_C)) {
-        // People who interrupt a command do not want the commands either that they typed after it.
+        // People who interrupt a command also do not want the commands that they typed after it.
         this.#waiting = this.#waiting.slice(this.#waiting.lastIndexOf(CTRL_C) + 1);
         this.#interrupted();
       }

@@ -73,7 +73,7 @@ async function print(
   return EXIT_CODES.done;
 }
 
-/** Says where keys are if the plain ones are none: whoever used Deno KV would believe that all is lost. */
+/** Says where the keys are if there are no plain ones. Otherwise a user of Deno KV would believe that all is lost. */
 export async function tellOtherKeys(context: ActionContext): Promise<void> {
   if (context.isJson) return;
   const store = storeOf(context);

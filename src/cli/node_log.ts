@@ -9,7 +9,7 @@ import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 
 const FORMATS = ["text", "json"] as const;
-/** Lets the log have everything, and with the next one what it had before. Windows does not have it. */
+/** The first signal makes the node log everything, and the next one switches back. Windows lacks this signal. */
 const VERBOSE_SIGNAL = "SIGUSR2";
 
 export function nodeLogOf({ values }: Arguments): LineLog {
@@ -20,7 +20,8 @@ export function nodeLogOf({ values }: Arguments): LineLog {
 
 /**
  * A person reads the log if there is a terminal anywhere: `drafty --node 1 2>&1 | tee log` is typed at one, though the log
- * goes into a pipe. A service, a container and a job of cron have none, and what reads their logs wants data.
+ * goes into a pipe. A service, a container and a job of cron have none, and the programs that read their logs want
+ * data.
  */
 function usualFormat(): LogFormat {
   return [Deno.stderr, Deno.stdout, Deno.stdin].some((stream) => stream.isTerminal()) ? "text" : "json";

@@ -15,7 +15,7 @@ export interface PermissionsOptions {
   readonly configPath: string;
   /** The directory above the data directories. */
   readonly storageDirectory: string;
-  /** Undefined for flags that do for each node of the configuration. */
+  /** Undefined for flags that work for every node of the configuration. */
   readonly node: number | undefined;
 }
 
@@ -37,7 +37,7 @@ export function permissionsOf(options: PermissionsOptions): string[] {
   ];
 }
 
-/** Where the own nodes listen, and where they find the others. */
+/** Where our own nodes listen, and where they find the others. */
 function placesOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
   // Deno asks for the permission of an address, and nobody knows today which one a name will have tomorrow.
   if (!nodes.every(({ host, listen = host }) => isAddress(host) && isAddress(listen))) return "";
@@ -59,7 +59,7 @@ function placeOf(host: string, port: number): string {
 }
 
 /**
- * Gives up what a node does not need once it runs, so that nobody who gets into it has that either. A console on this
+ * Gives up what a node does not need once it runs, so that an intruder does not get it either. A console on this
  * terminal is a process of its own, and only it needs `run`.
  */
 export function giveUpPermissions({ hasConsole }: { readonly hasConsole: boolean }): void {

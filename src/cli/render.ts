@@ -68,7 +68,7 @@ const BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
 const encoder = new TextEncoder();
 
 function escaped(character: string): string {
-  // A value may be a megabyte of zeros, and to encode each would take seconds.
+  // A value may be a megabyte of zeros, and encoding each would take seconds.
   if (character <= "\x7f") return BYTES[character.charCodeAt(0)] ?? "";
   return [...encoder.encode(character)].map(hexByte).join("");
 }

@@ -13,7 +13,7 @@ import { sizeOf } from "./render.ts";
 const PATIENCE_MS = 800;
 const FRAME_MS = 120;
 
-/** Calls `read` with the files of this machine, and shows how it gets on if it takes long. */
+/** Calls `read` with the files of this machine, and shows its progress if it takes long. */
 export function showReading<Result>(
   io: Pick<CliIo, "isColourful" | "err">,
   read: (files: DenoFileSystem) => Result,

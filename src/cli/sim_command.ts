@@ -86,7 +86,7 @@ async function runAll(
   return traced;
 }
 
-/** The same in several processes. What failed first is run again here, for its story. */
+/** The same in several processes. The first seed that failed runs again here, for its story. */
 async function runAllShared(
   options: SimOptions,
   run: Runner,
@@ -188,7 +188,7 @@ function listMutants(io: CliIo, isJson: boolean): number {
   const exhibits = MUTANTS.map((mutant) => {
     const exhibit = exhibitOf(mutant);
     const scenario = scenarioNamed(exhibit.scenario);
-    // Of "Raft §5.4.1; drafty #2" only the first part is shown, which is the paper.
+    // Shows only the first part of "Raft §5.4.1; drafty #2", which is the paper.
     const section = scenario?.source.split(/[;:]/)[0] ?? null;
     return { bug: mutant.name, section, scenario: exhibit.scenario, breaks: titleOf(exhibit.breaks) };
   });

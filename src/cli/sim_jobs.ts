@@ -3,7 +3,7 @@
  *
  * They are processes and not threads, because a program that is built into one file has no module that a thread could
  * begin with. Each runs long enough for its code to become fast, and ends with this process: a signal from the terminal
- * reaches all of them, and whoever is left alone finds nobody to tell its next seed.
+ * reaches all of them, and a process that is left alone ends when it cannot report its next seed.
  *
  * @module
  */

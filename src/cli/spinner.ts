@@ -21,7 +21,7 @@ export class Spinner implements Disposable {
 
   constructor(io: CliIo, patienceMs = PATIENCE_MS) {
     this.#err = (text) => io.err(text);
-    // Elsewhere than on a terminal nobody sees it turn.
+    // Only a terminal can show it turning.
     if (io.isColourful && io.terminal !== undefined) {
       this.#timer = setTimeout(() => this.#timer = setInterval(() => this.#turn(), FRAME_MS), patienceMs);
     }

@@ -17,12 +17,12 @@ export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
   return new StoreCalls(client, runtimePlatform());
 }
 
-/** A command that may take minutes does not wait so long, and in silence, for a cluster that is not there. */
+/** A command that may take minutes does not wait that long in silence for a cluster that is not there. */
 export async function requireCluster({ client, given }: ActionContext): Promise<void> {
   if (!given.values.has("timeout")) await client.members({ timeoutMs: DEFAULT_TIMEOUT_MS });
 }
 
-/** For what only a hint needs: a token that may not ask for it gets no hint, and no error. */
+/** For requests that only a hint needs: a token that may not make them gets no hint, and no error. */
 export function ignoreForbidden(error: unknown): undefined {
   if (!(error instanceof ForbiddenError)) throw error;
 }

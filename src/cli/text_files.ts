@@ -57,7 +57,7 @@ class FileOutput implements TextOutput {
   /** The name of the file until it is whole. */
   #unfinished: string | undefined;
 
-  /** A link is followed, and a pipe or a device is written to: to rename a file to their name would remove them. */
+  /** A link is followed, and a pipe or a device is written to: renaming a file to their name would remove them. */
   static async open(named: string): Promise<FileOutput> {
     const path = await Deno.realPath(named).catch(() => named);
     const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);

@@ -20,7 +20,7 @@ import { jsonLine } from "./json.ts";
 import { table } from "./table.ts";
 import { jsonOfKey, keyText } from "./typed_keys.ts";
 
-/** Nobody can guess so much, so its hash needs no salt and no slow function. */
+/** Nobody can guess this many bytes, so the hash needs no salt and no slow function. */
 const TOKEN_BYTES = 32;
 /** Programs that look for secrets where none should be can find this. */
 const TOKEN_START = "drafty_";
@@ -128,7 +128,7 @@ class TokenFile {
     this.grants = parseTokenFile(this.text, this.path);
   }
 
-  /** Throws, and changes nothing, if this is no file of tokens. */
+  /** Throws, and changes nothing, if this is not a valid token file. */
   write(text: string): void {
     parseTokenFile(text, this.path);
     replacePrivateText(this.path, text);

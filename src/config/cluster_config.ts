@@ -72,7 +72,7 @@ export interface ClusterConfig {
    * begins at the working directory.
    */
   readonly tokensFile: string | undefined;
-  /** What those who connect to a node can make it hold and do. */
+  /** What connections can make a node hold and do. */
   readonly limits: Limits;
   /** How many bytes of recent changes each node keeps in memory. A watch that was interrupted continues from them. */
   readonly watchHistoryBytes: number;

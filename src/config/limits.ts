@@ -5,7 +5,7 @@
  */
 import type { Table } from "./fields.ts";
 
-/** What those who connect to one node can make it hold and do. */
+/** What connections can make one node hold and do. */
 export interface Limits {
   /**
    * The memory that connections can make a node hold, in bytes. By default the node chooses a limit for its machine.

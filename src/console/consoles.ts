@@ -59,7 +59,7 @@ class Visit implements Listener, Switches {
 /** `Visitor` stands for whoever types. It must be the same object each time. */
 export class Consoles<Visitor extends object> {
   readonly #node: ConsoleNode;
-  /** Each visit is freed with its visitor. What a visitor has switched on stays on, even if he was away. */
+  /** Each visit is freed with its visitor. What a visitor has switched on stays on, even if the visitor was away. */
   readonly #visits = new WeakMap<Visitor, Visit>();
   readonly #listening = new Set<Visit>();
 

@@ -87,7 +87,7 @@ export class Narrator {
    * negative.
    */
   readonly #confirmed = new Map<number, number>();
-  /** Only for the polite tone: who looks for a fault needs every line. */
+  /** Only for the polite tone: a person who looks for a fault needs every line. */
   readonly #repeats = new RepeatedRefusals();
 
   constructor(options: NarratorOptions) {
@@ -138,7 +138,7 @@ export class Narrator {
    * second.
    */
   asked(asker: Asker, request: ClientRequest): void {
-    // Whoever counts puts does not care how they have travelled.
+    // Puts count the same, however they have travelled.
     if (request.type === "PutManyRequest") this.requestCounts.note("PutRequest", request.pairs.length);
     else this.requestCounts.note(request.type);
     if (!this.#showsClients || ASKED_BY_ITSELF.has(request.type)) return;
@@ -199,7 +199,7 @@ export class Narrator {
    */
   #log(luid: string, text: string, fields: LogFields): void {
     const { log, turn, isPolite, serverMsgs } = this.#options;
-    // Who asks for the messages by name sees them at the usual level.
+    // Messages that were asked for by name appear at the usual level.
     log(isPolite ? text : `${turn()} ${luid} ${text}`, { level: serverMsgs ? "info" : "debug", fields });
   }
 

@@ -29,7 +29,7 @@ export class RepeatedRefusals {
     return text;
   }
 
-  /** Something has happened, so the answer may be another now. */
+  /** Something has happened, so the answer may be different now. */
   forget(): void {
     this.#refusal = undefined;
     this.#isRepeatTold = false;

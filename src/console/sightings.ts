@@ -58,7 +58,7 @@ export class Sightings {
     if (type === "AppendEntriesRequest" || type === "InstallSnapshotRequest") this.#leaderHeardMs = nowMs;
   }
 
-  /** Keeps an event, if it is none that others can cause again and again. */
+  /** Keeps an event, unless others can cause it again and again. */
   happened(event: ReplicaEvent): void {
     if (!KEPT.has(event.kind)) return;
     const kind = event.kind === "role" ? kindOfRole(event) : event.kind;
@@ -97,7 +97,7 @@ export class Sightings {
   #trafficWith(node: number): Traffic {
     const known = this.#traffic.get(node);
     if (known !== undefined) return known;
-    // Anybody can say that he is a node; those who were heard of longest ago make room.
+    // Anybody can claim to be a node. The nodes that have been silent longest make room.
     for (const oldest of this.#traffic.keys()) {
       if (this.#traffic.size < MAX_MEMBERS) break;
       this.#traffic.delete(oldest);
@@ -170,7 +170,7 @@ function textOfRole({ from, to, term, reason }: RoleEvent): string {
     : `asks whether it should stand for election: ${reason}`;
 }
 
-/** As much of the text as fits into so many bytes, without half a character at its end. */
+/** As much of the text as fits into `maxBytes`, without half a character at its end. */
 function startOf(text: string, maxBytes: number): string {
   const { read } = new TextEncoder().encodeInto(text, new Uint8Array(maxBytes));
   return text.slice(0, read);

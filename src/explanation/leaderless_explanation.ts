@@ -1,5 +1,5 @@
 /**
- * Explains why there is no leader, and what the nodes do that do not follow one.
+ * Explains why there is no leader, and what the nodes without a leader do.
  *
  * @module
  */

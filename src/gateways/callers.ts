@@ -28,7 +28,7 @@ export class Callers {
     access.onChange(() => this.#last = undefined);
   }
 
-  /** Who it is; undefined if nobody knows him. */
+  /** The identity of the caller; undefined if it is unknown. */
   identityOf(request: CallerRequest, peerHost: string): Identity | undefined {
     const { headers } = request;
     if (this.access.isOpen) {
@@ -44,7 +44,7 @@ export class Callers {
 }
 
 function isFromThisMachine(headers: Headers, peerHost: string): boolean {
-  // A port for both families of addresses writes IPv4 so.
+  // A port for both families of addresses writes IPv4 addresses this way.
   return isLoopback(peerHost.replace(/^::ffff:/, "")) &&
     PROXY_HEADERS.every((name) => headers.get(name) === null);
 }
@@ -58,7 +58,7 @@ function isForThisMachine({ headers, url }: CallerRequest): boolean {
   return OWN_NAMES.test(headers.get("host") ?? hostIn(url));
 }
 
-/** To parse the whole URL would cost more than a get may. */
+/** Parsing the whole URL would cost more than a get may. */
 function hostIn(url: string): string {
   const start = url.indexOf("://") + 3;
   return url.slice(start, url.indexOf("/", start));

@@ -1,5 +1,5 @@
 /**
- * The gateways of a node: its doors for other protocols than packraft.
+ * The gateways of a node: its doors for protocols other than packraft.
  *
  * @module
  */

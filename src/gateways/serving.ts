@@ -163,7 +163,7 @@ function routesTo({ address }: RunningNode, node: number, platform: ClientPlatfo
   ];
 }
 
-/** While a cluster changes over to TLS, its clients of HTTP go on without. */
+/** While a cluster changes over to TLS, its HTTP clients go on without TLS. */
 function schemeOf({ certificate }: BareNode, { config: { tls } }: NodeOptions): "http" | "https" {
   return certificate === undefined || tls?.isOptional === true ? "http" : "https";
 }

@@ -2,9 +2,9 @@
  * Accepts the connections of the HTTP port one by one, and lets Deno's server speak HTTP on each.
  *
  * `Deno.serve` would accept them itself, without any limit: it keeps connections that never send a request, and when
- * they have used up the descriptors of the process, it ends the process. (Deno's own timeouts are asked for since 2019:
- * denoland/deno#3515.) The function for one connection is a part of Deno that it does not document, and a test notices
- * if it changes.
+ * they have used up the descriptors of the process, it ends the process. (People have asked for timeouts in Deno since
+ * 2019: denoland/deno#3515.) The function for one connection is a part of Deno that it does not document, and a test
+ * notices if it changes.
  *
  * @module
  */
@@ -68,7 +68,8 @@ export class HttpConnections {
       ...numbersFrom(limits, "http_connections"),
       maxIncompleteBytes: Infinity, // bodies have a limit of their own
       frameLimitMs: limits.frameTimeoutMs,
-      // A watch may have nothing to say for days. So who has sent a request goes only when there are too many.
+      // A watch may have nothing to say for days. So a connection that has sent a request is closed only when there are
+      // too many.
       idleLimitMs: Infinity,
       timers: { now: () => performance.now(), after },
       onClosed: (kind, luid, detail) => onTrouble(kind, `${luid}: closed, ${detail}`),

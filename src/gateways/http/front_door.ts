@@ -33,7 +33,7 @@ export class FrontDoor implements HttpService {
   answer(request: Request, peerHost: string): Response | Promise<Response> {
     const path = pathOf(request.url);
     const databases = this.#databases;
-    // They come first, because there are thousands of their requests a second, and all others are rare.
+    // The databases come first, because they get thousands of requests a second, and all other requests are rare.
     if (databases !== undefined && request.method === "POST" && databases.hasPath(path)) {
       return databases.answer(request, peerHost);
     }
@@ -70,7 +70,7 @@ function isAt(place: string, path: string): boolean {
   return place.endsWith("/*") ? path.startsWith(place.slice(0, -1)) : path === place;
 }
 
-/** The path alone: to parse the whole URL would cost more than a get may. */
+/** The path alone: parsing the whole URL would cost more than a get may. */
 export function pathOf(url: string): string {
   const start = url.indexOf("/", url.indexOf("://") + 3);
   const end = url.indexOf("?", start);

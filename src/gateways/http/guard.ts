@@ -9,7 +9,7 @@ import type { Callers } from "../callers.ts";
 import { type Audience, sentence, type Visit } from "./route.ts";
 
 export interface Guard {
-  /** The answer to a visitor who may not use a route; undefined if he may. */
+  /** The answer to a visitor who may not use a route; undefined if the visitor may. */
   refuse(visit: Visit, audience: Audience): Response | undefined;
 }
 

@@ -1,9 +1,9 @@
 /**
- * `/healthz` says that the process of the node runs and answers. Whoever starts nodes anew after too many failures asks
- * this one: a new start does not bring back a majority.
+ * `/healthz` says that the process of the node runs and answers. Use it to decide when to restart a node: a restart
+ * does not bring back a majority.
  *
- * `/readyz` says whether the node can serve reads and writes now, and if not, why. Whoever sends clients to nodes asks
- * this one.
+ * `/readyz` says whether the node can serve reads and writes now, and if not, why. Use it to decide which nodes get
+ * clients.
  *
  * @module
  */

@@ -20,7 +20,7 @@ import {
 } from "../../metrics/mod.ts";
 import type { Route } from "./route.ts";
 
-/** What clients of Deno KV are answered. */
+/** Counts the answers to clients of Deno KV. */
 export class DatabaseMetrics {
   readonly #durations = new Histogram();
   readonly #statuses = new Tally();

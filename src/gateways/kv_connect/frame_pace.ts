@@ -6,7 +6,7 @@
  */
 import type { Clock } from "./clock.ts";
 
-/** So many frames of the greatest size take some milliseconds to write. */
+/** This many frames of the greatest size take some milliseconds to write. */
 const FRAMES_IN_A_ROW = 16;
 
 export class FramePace {

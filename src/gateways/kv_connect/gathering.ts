@@ -5,7 +5,7 @@
  * @module
  */
 
-/** After a batch of so many requests, the next one begins at least a millisecond later. */
+/** After a batch of this many requests, the next one begins at least a millisecond later. */
 const MANY = 4;
 const SHORTEST_MS = 1;
 /** Nobody waits longer than this for the answers of others: their nodes may have no majority. */

@@ -222,7 +222,7 @@ export function doneOutputOf(version: number): Uint8Array<ArrayBuffer> {
   });
 }
 
-/** How long a field is whose content has so many bytes. */
+/** The size of a field whose content has `length` bytes. */
 function fieldBytes(length: number): number {
   let bytes = TAG_BYTES + 1 + length;
   for (let rest = length; rest > 0x7f; rest = Math.floor(rest / 0x80)) bytes++;

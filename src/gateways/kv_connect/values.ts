@@ -12,7 +12,7 @@ const U64_BYTES = 8;
 /** The first byte of a value that V8 has serialised. The version of the format follows. */
 const V8_MARK = 0xff;
 
-/** How clients call each encoding. */
+/** What clients call each encoding. */
 export const WIRE_ENCODINGS: Readonly<Record<Encoding, ValueEncoding>> = {
   bytes: ValueEncoding.VE_BYTES,
   v8: ValueEncoding.VE_V8,

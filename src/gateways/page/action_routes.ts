@@ -1,8 +1,9 @@
 /**
  * What an admin can do from the page.
  *
- * A page of somebody else could make a browser send requests here. They would lack the header that only the page's own code
- * sends: for it a browser first asks whether other pages may send it, and no node says yes. There are no cookies.
+ * Somebody else's page could make a browser send requests here. They would lack the header that only the page's own
+ * code sends. A browser first asks whether other pages may send that header, and no node says yes. There are no
+ * cookies.
  *
  * @module
  */

@@ -45,7 +45,7 @@ export function pageOf(self: Target, platform: ClientPlatform): Page {
         return Response.json(await watchers.look(token), { headers: { "cache-control": "no-store" } });
       },
     },
-    // The page asks this to know whether to offer what only an admin may do.
+    // The page asks this to know whether to offer the actions of an admin.
     {
       path: "/page/admin",
       method: "GET",

@@ -13,7 +13,7 @@ const PAGE_SIZE = 50;
 /** How long a question for changes waits for the first, and then for others that come with it. */
 const PATIENCE_MS = 3_000;
 const GATHER_MS = 250;
-/** Whoever looks at a busy store sees some of its changes: to tell him all would cost the node as much as to make them. */
+/** The page shows only some changes of a busy store: telling all would cost the node as much as making them. */
 const MAX_CHANGES = 30;
 
 export function storeRoutes(way: Way): readonly Route[] {

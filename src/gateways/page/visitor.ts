@@ -1,6 +1,6 @@
 /**
- * Whoever has the page open asks the node with his own token, as any other client does: so the page shows and does what he
- * may, and needs no rules of its own.
+ * The page asks the node with the visitor's own token, as any other client does. So it shows and does only what that
+ * token allows, and needs no rules of its own.
  *
  * @module
  */
@@ -62,5 +62,5 @@ const STATUSES: Readonly<Record<string, number>> = {
   notNow: 409,
 };
 
-/** The page asked for something that cannot be. */
+/** The page asked for something impossible. */
 export class BadQuestion extends Error {}

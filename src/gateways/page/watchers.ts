@@ -8,7 +8,7 @@ import type { ClientPlatform } from "../../client/mod.ts";
 import type { Target } from "../../explanation/cluster_reports.ts";
 import { ClusterWatcher, type Picture } from "../../picture/mod.ts";
 
-/** However many look, the nodes are asked once in this time. */
+/** However many visitors look, the nodes are asked once in this time. */
 const MAX_AGE_MS = 500;
 const IDLE_MS = 10_000;
 const MAX_WATCHERS = 16;
@@ -21,7 +21,7 @@ interface Entry {
 export class Watchers {
   readonly #self: Target;
   readonly #platform: ClientPlatform;
-  /** By the token; those who were asked last stand last. */
+  /** By token; the watchers that were asked last come last. */
   readonly #entries = new Map<string, Entry>();
 
   /** @param self the node that has the page */

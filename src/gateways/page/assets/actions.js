@@ -1,5 +1,5 @@
 /**
- * What an admin may do here. Each thing is asked a second time.
+ * What an admin may do here. The admin has to confirm each action.
  *
  * @module
  */
@@ -87,7 +87,10 @@ const NEW_MEMBER = {
   ],
 };
 
-/** Asks a second time, does it, and says what came of it. @param {Question} question @param {string} [outcome] */
+/**
+ * Asks for confirmation, does the action, and says what came of it.
+ * @param {Question} question @param {string} [outcome]
+ */
 function question(question, outcome = "") {
   const { title, text, label, inputs = [] } = question;
   const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("#question"));

@@ -1,5 +1,5 @@
 /**
- * The log of each node as a strip. All strips show the same part of the log, so that one that is behind is seen at once.
+ * The log of each node as a strip. All strips show the same part of the log, so that a node that is behind stands out.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { counted, duration } from "./words.js";
  * @typedef {{ first: number, last: number }} Part
  */
 
-/** So many entries are drawn one by one. */
+/** Up to this many entries are drawn one by one. */
 const FEW = 30;
 const WIDTH = 600;
 const HEIGHT = 26;

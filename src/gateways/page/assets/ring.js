@@ -87,7 +87,10 @@ function disc(node, { x, y }, count) {
   );
 }
 
-/** Lines from the leader to whom follows it, and from each node to whom it does not hear. @param {Picture} picture @param {Map<number, Point>} places */
+/**
+ * Lines from the leader to its followers, and from each node to the nodes that it does not hear.
+ * @param {Picture} picture @param {Map<number, Point>} places
+ */
 function links({ nodes, leader, deafness }, places) {
   const cut = new Set(deafness.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
   const followers = nodes.filter(({ node, report }) => {
@@ -160,7 +163,7 @@ const FLIGHT_MS = 750;
 const SAMPLES = 12;
 
 /**
- * Lets some of the messages fly that were sent between two pictures: more for more, but never many.
+ * Animates some of the messages that were sent between two pictures: more if there were more, but never many.
  *
  * @param {Element} parent
  * @param {Picture} before
