@@ -2,7 +2,7 @@
  * What strangers can make a leader hold, all at once: 200 who ask for much and read nothing, 600 who send half a frame,
  * and 50 who read all data slowly, while somebody else goes on writing.
  *
- *     deno run -A bench/strangers.ts [--only silent|half|slow] [--seconds 20] [--json]
+ *     deno run -A bench/strangers.ts [--only silent|half|slow] [--seconds 20] [--afterwards 60] [--json]
  *     deno run -A bench/strangers.ts --crowd 10000 [--port client|peer|http] [--seconds 20] [--json]
  *
  * Shown is the memory of the leader before, at its highest, and a minute after they have gone; and how long the writer had
@@ -19,7 +19,9 @@ import { DraftyClient } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import type { NodeProcess } from "../tests/chaos/node_process.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
+import { LONG_MS, standstillsIn } from "./watched_node.ts";
 
+const WATCHED_NODE = `${import.meta.dirname}/watched_node.ts`;
 const DEFAULT_SECONDS = 20;
 const AFTERWARDS_MS = 60_000;
 const KEYS = 20_000;
@@ -32,30 +34,46 @@ const SLOW_READERS = 50;
 const SLOW_READ_BYTES = 64 * 1024;
 const SLOW_PAUSE_MS = 100;
 
+/** How a leader did while one client wrote. */
+interface Writing {
+  /** Of ten writes at once. */
+  readonly longestWriteMs: number;
+  readonly writesPerSecond: number;
+  /** How often the loop stood still for more than 10 ms by the clock, and for how long at most. */
+  readonly standstills: number;
+  readonly longestStandstillMs: number;
+  /** The same for those in which the node itself worked for more than 10 ms. */
+  readonly longTurns: number;
+  readonly longestTurnMs: number;
+}
+
 export interface StrangersCost {
   readonly beforeMb: number;
   readonly highestMb: number;
   readonly afterwardsMb: number;
-  readonly longestAloneMs: number;
-  readonly longestWriteMs: number;
-  /** How many turns took more than 10 ms: with the writer alone, and beside the strangers. */
-  readonly longTurnsAlone: number;
-  readonly longTurnsBeside: number;
+  /** What the writer costs by itself is not the strangers' doing. */
+  readonly alone: Writing;
+  readonly beside: Writing;
   readonly terms: number;
 }
 
-export async function measureStrangers(seconds: number, only?: string): Promise<StrangersCost> {
-  await using cluster = await TestCluster.start({ hasHttp: true });
+export async function measureStrangers(
+  seconds: number,
+  only?: string,
+  afterwardsMs = AFTERWARDS_MS,
+): Promise<StrangersCost> {
+  await using cluster = new TestCluster();
+  for (const node of cluster.nodes) {
+    Object.assign(node, { program: WATCHED_NODE, permissions: ["--allow-all"] });
+  }
+  await cluster.startAll();
   const node = cluster.node(await cluster.waitForLeader());
   using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 60_000 });
   for (let at = 0; at < KEYS; at += 500) await putSome(client, at, 500);
   const term = await termOf(cluster, node);
-  // What the writer costs by itself is not the strangers' doing.
-  const longTurns = () => longTurnsOf(`http://${node.address.host}:${node.address.httpPort}/metrics`);
-  const longAtFirst = await longTurns();
-  const longestAloneMs = await writeFor(seconds, client);
-  const longTurnsAlone = await longTurns() - longAtFirst;
+  const alone = await writeFor(seconds, client, node);
   const beforeMb = memoryMb(node, "VmRSS");
+  Deno.writeTextFileSync(`/proc/${node.pid}/clear_refs`, "5"); // the highest memory counts from now on
   const strangers: Deno.TcpConn[] = [];
   const kinds = [
     ["silent", SILENT_ASKERS, askAndBeSilent],
@@ -66,34 +84,32 @@ export async function measureStrangers(seconds: number, only?: string): Promise<
     if (only !== undefined && only !== name) continue;
     for (let i = 0; i < count; i++) void befriend(node, use, strangers);
   }
-  const longestWriteMs = await writeFor(seconds, client);
+  const beside = await writeFor(seconds, client, node);
   const highestMb = memoryMb(node, "VmHWM");
-  const longTurnsBeside = await longTurns() - longAtFirst - longTurnsAlone;
   for (const stranger of strangers) close(stranger);
-  await sleep(AFTERWARDS_MS);
+  await sleep(afterwardsMs);
   const terms = await termOf(cluster, node) - term;
-  return {
-    beforeMb,
-    highestMb,
-    afterwardsMb: memoryMb(node, "VmRSS"),
-    longestAloneMs,
-    longestWriteMs,
-    longTurnsAlone,
-    longTurnsBeside,
-    terms,
-  };
+  return { beforeMb, highestMb, afterwardsMb: memoryMb(node, "VmRSS"), alone, beside, terms };
 }
 
-/** Returns the longest time that ten writes took. */
-async function writeFor(seconds: number, client: DraftyClient): Promise<number> {
+async function writeFor(seconds: number, client: DraftyClient, leader: NodeProcess): Promise<Writing> {
+  const fromMs = Date.now();
   const endMs = performance.now() + seconds * 1_000;
-  let longestMs = 0;
-  for (let at = 0; performance.now() < endMs; at = (at + 10) % KEYS) {
+  let [longestWriteMs, count] = [0, 0];
+  for (; performance.now() < endMs; count += 10) {
     const startMs = performance.now();
-    await putSome(client, at, 10);
-    longestMs = Math.max(longestMs, performance.now() - startMs);
+    await putSome(client, count % KEYS, 10);
+    longestWriteMs = Math.max(longestWriteMs, performance.now() - startMs);
   }
-  return longestMs;
+  const standstills = standstillsIn(leader.log, fromMs, Date.now());
+  return {
+    longestWriteMs,
+    writesPerSecond: count / seconds,
+    standstills: standstills.length,
+    longestStandstillMs: Math.max(0, ...standstills.map(({ tookMs }) => tookMs)),
+    longTurns: standstills.filter(({ workedMs }) => workedMs > LONG_MS).length,
+    longestTurnMs: Math.max(0, ...standstills.map(({ workedMs }) => workedMs)),
+  };
 }
 
 async function termOf(cluster: TestCluster, node: NodeProcess): Promise<number> {
@@ -260,20 +276,32 @@ function showCrowd({ strangers, stretches }: Awaited<ReturnType<typeof measureCr
 }
 
 async function main(): Promise<void> {
-  const given = parseArgs(Deno.args, { string: ["seconds", "crowd", "port", "only"], boolean: ["json"] });
+  const given = parseArgs(Deno.args, {
+    string: ["seconds", "crowd", "port", "only", "afterwards"],
+    boolean: ["json"],
+  });
   if (given.crowd !== undefined) {
     const seconds = Number(given.seconds ?? DEFAULT_SECONDS);
     const result = await measureCrowd(Number(given.crowd), (given.port ?? "client") as PortName, seconds);
     return given.json ? console.log(JSON.stringify(result)) : showCrowd(result);
   }
-  const cost = await measureStrangers(Number(given.seconds ?? DEFAULT_SECONDS), given.only?.toString());
+  const afterwardsMs = given.afterwards === undefined ? AFTERWARDS_MS : Number(given.afterwards) * 1_000;
+  const cost = await measureStrangers(Number(given.seconds ?? DEFAULT_SECONDS), given.only, afterwardsMs);
   if (given.json) return console.log(JSON.stringify(cost));
-  const { beforeMb, highestMb, afterwardsMb, longestWriteMs, terms } = cost;
-  console.log(`memory before ${beforeMb.toFixed(0)} MB, at its highest ${highestMb.toFixed(0)} MB`);
-  console.log(`a minute after they have gone ${afterwardsMb.toFixed(0)} MB`);
-  console.log(`ten writes took ${longestWriteMs.toFixed(0)} ms at most; ${terms} elections`);
-  console.log(`without strangers they took ${cost.longestAloneMs.toFixed(0)} ms at most`);
-  console.log(`turns over 10 ms: ${cost.longTurnsBeside}, and ${cost.longTurnsAlone} without strangers`);
+  const { beforeMb, highestMb, afterwardsMb, alone, beside, terms } = cost;
+  console.log(
+    `memory before ${beforeMb.toFixed(0)} MB, at its highest ${highestMb.toFixed(0)} MB, ` +
+      `${afterwardsMs / 1_000} s after they have gone ${afterwardsMb.toFixed(0)} MB; ${terms} elections`,
+  );
+  console.log(`alone:          ${wordsOfWriting(alone)}`);
+  console.log(`with strangers: ${wordsOfWriting(beside)}`);
+}
+
+function wordsOfWriting(writing: Writing): string {
+  const ms = (value: number) => `${value.toFixed(0)} ms`;
+  return `${writing.writesPerSecond.toFixed(0)} writes/s, the longest ${ms(writing.longestWriteMs)}; ` +
+    `${writing.standstills} standstills over ${ms(LONG_MS)} (up to ${ms(writing.longestStandstillMs)}), ` +
+    `${writing.longTurns} by its own work (up to ${ms(writing.longestTurnMs)})`;
 }
 
 if (import.meta.main) {

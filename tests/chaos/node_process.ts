@@ -14,10 +14,14 @@ const SHOWN_LOG_LINES = 25;
 const START_LIMIT_MS = 30_000;
 
 /** The command that runs drafty from source with these arguments. What a node logs is for people. */
-export function draftyCommand(args: readonly string[], program = MAIN_MODULE): Deno.Command {
+export function draftyCommand(
+  args: readonly string[],
+  program = MAIN_MODULE,
+  permissions = PERMISSIONS,
+): Deno.Command {
   const form = args[0] === "--node" ? ["--log", "text"] : [];
   return new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, program, ...args, ...form],
+    args: ["run", "--quiet", "--no-prompt", ...permissions, program, ...args, ...form],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
@@ -52,6 +56,7 @@ export class NodeProcess {
   readonly address: NodeAddress;
   /** What it runs from its next start on. */
   program = MAIN_MODULE;
+  permissions = PERMISSIONS;
   readonly #args: readonly string[];
   readonly #onSurprise: (sentence: string) => void;
   #running: Running | undefined;
@@ -102,7 +107,7 @@ export class NodeProcess {
   /** Starts the process. Resolves when it listens; rejects when it ends before. */
   async start(): Promise<void> {
     if (this.#running !== undefined) throw new Error(`node ${this.id} runs already`);
-    const child = draftyCommand(this.#args, this.program).spawn();
+    const child = draftyCommand(this.#args, this.program, this.permissions).spawn();
     const isReady = Promise.withResolvers<void>();
     const running: Running = {
       child,

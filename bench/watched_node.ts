@@ -1,0 +1,49 @@
+/**
+ * drafty, with a timer beside it that tells whenever the event loop stood still for more than 10 ms.
+ *
+ * It tells two times. By the clock, a loop also stands still while the disk syncs or another process has the core. The
+ * processor time of its thread shows what the node itself did meanwhile. Linux only, and it needs `--allow-all`.
+ *
+ * @module
+ */
+import { processIo } from "../src/cli/io.ts";
+import { main } from "../src/cli/main.ts";
+
+export const LONG_MS = 10;
+const LINE = /^stood still at (\d+) for ([\d.]+) ms, and worked for ([\d.]+) ms$/;
+
+/** A time in which no timer rang. */
+export interface Standstill {
+  readonly tookMs: number;
+  readonly workedMs: number;
+}
+
+/** Those that ended between two times of day, from the lines that the node printed. */
+export function standstillsIn(lines: readonly string[], fromMs: number, upToMs: number): Standstill[] {
+  return lines.flatMap((line) => {
+    const [, atMs = 0, tookMs = 0, workedMs = 0] = LINE.exec(line)?.map(Number) ?? [];
+    return atMs >= fromMs && atMs <= upToMs ? [{ tookMs, workedMs }] : [];
+  });
+}
+
+if (import.meta.main) {
+  // Its first number is the processor time of this thread in ns. `process.threadCpuUsage()` counts in steps of 10 ms.
+  const file = Deno.openSync("/proc/thread-self/schedstat");
+  const [bytes, decoder] = [new Uint8Array(32), new TextDecoder()];
+  const look = () => {
+    file.seekSync(0, Deno.SeekMode.Start);
+    file.readSync(bytes);
+    return { nowMs: performance.now(), workedMs: parseInt(decoder.decode(bytes)) / 1e6 };
+  };
+  let before = look();
+  setInterval(() => {
+    const now = look();
+    const [tookMs, workedMs] = [now.nowMs - before.nowMs, now.workedMs - before.workedMs];
+    before = now;
+    if (tookMs <= LONG_MS) return;
+    console.log(
+      `stood still at ${Date.now()} for ${tookMs.toFixed(1)} ms, and worked for ${workedMs.toFixed(1)} ms`,
+    );
+  }, 1);
+  Deno.exit(await main(Deno.args, processIo()));
+}
