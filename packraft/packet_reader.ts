@@ -79,6 +79,11 @@ export class PacketReader {
     return this.#partialBytes + this.#unreadBytes;
   }
 
+  /** Whether bytes have come that {@linkcode PacketReader.next} has not looked at yet. */
+  get hasUnread(): boolean {
+    return this.#unreadBytes > 0;
+  }
+
   /** Takes the next bytes. They must not be written to while they are unread, nor while a packet shares their memory. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0 || this.#failure !== undefined) return;

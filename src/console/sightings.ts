@@ -22,9 +22,15 @@ type Subject = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
 /** The counts of the messages to one other node. */
 type Traffic = Record<Subject, number> & { heardMs: number };
 
+interface Clocks {
+  /** A time that never goes back. */
+  now(): number;
+  /** Milliseconds since 1970. */
+  wallNow(): number;
+}
+
 export class Sightings {
-  readonly #clock: { now(): number };
-  readonly #timeOfDay: { wallNow(): number };
+  readonly #clock: Clocks;
   readonly #paces: () => readonly PaceReport[];
   readonly #startMs: number;
   readonly #traffic = new Map<number, Traffic>();
@@ -33,17 +39,13 @@ export class Sightings {
   #leaderHeardMs: number | undefined;
 
   /**
-   * @param clock a clock that never goes back
-   * @param timeOfDay one that shows ms since 1970
    * @param paces what clients got in the last ten minutes, if somebody counts it
    */
   constructor(
-    clock: { now(): number },
-    timeOfDay: { wallNow(): number },
+    clock: Clocks,
     paces: () => readonly PaceReport[] = () => [],
   ) {
     this.#clock = clock;
-    this.#timeOfDay = timeOfDay;
     this.#paces = paces;
     this.#startMs = clock.now();
   }
@@ -69,7 +71,7 @@ export class Sightings {
       event.kind === "role" ? textOfRole(event) : sentenceOfEvent(event),
       MAX_REASON_BYTES,
     );
-    this.#events.push({ wallMs: Math.round(this.#timeOfDay.wallNow()), kind, text, leaderlessMs });
+    this.#events.push({ wallMs: Math.round(this.#clock.wallNow()), kind, text, leaderlessMs });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 

@@ -130,6 +130,11 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     return this.#isToWrite();
   }
 
+  /** The size of the answers that wait for the next write. */
+  get owedBytes(): number {
+    return this.#filling.length;
+  }
+
   /** The number of subscriptions. */
   get subscriptionCount(): number {
     return this.#subscriptions.size;

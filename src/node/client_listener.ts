@@ -37,6 +37,8 @@ import { TurnBudget } from "./turn_budget.ts";
  */
 const LONG_ANSWER_BYTES_PER_TURN = 256 * 1024;
 const LONG_ANSWER_PAUSE_MS = 4;
+/** Thousands of reads may wait for the same round. To copy their values and write them to sockets takes tens of ms. */
+const SHORT_ANSWER_BYTES_PER_TURN = 512 * 1024;
 
 /** About how much memory a request takes besides its key and its value. */
 const REQUEST_OVERHEAD_BYTES = 256;
@@ -109,6 +111,7 @@ export class ClientListener {
   #subscribedBytes = 0;
   readonly #writing: SharedWriting;
   readonly #reading: SharedReading;
+  readonly #shortAnswers: TurnBudget;
   /** The connections with answers of this turn that have not been written. */
   #toWrite: ClientConnection[] = [];
   readonly #forgetAccess: () => void;
@@ -132,6 +135,7 @@ export class ClientListener {
     });
     this.#writing = { budget, unread, limits, watch, readers };
     this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, timers));
+    this.#shortAnswers = new TurnBudget(SHORT_ANSWER_BYTES_PER_TURN, timers);
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "client_connections"),
       maxIncompleteBytes: memory.clientFrameBytes,
@@ -171,6 +175,11 @@ export class ClientListener {
   /** Closes idle connections, because the system has no descriptor left. */
   makeRoom(): void {
     this.#table.makeRoom();
+  }
+
+  /** Whether this turn may answer more reads. */
+  get hasRoomForAnswers(): boolean {
+    return this.#shortAnswers.hasRoom;
   }
 
   /** Answers a request. Call this once for each. If the client has gone, nothing happens. */
@@ -221,7 +230,9 @@ export class ClientListener {
   }
 
   #answer(client: ClientConnection, transactionId: string, responses: Iterable<ClientResponse>): void {
+    const bytesBefore = client.owedBytes;
     if (client.answer(transactionId, responses)) this.#writeSoon(client);
+    this.#shortAnswers.spend(client.owedBytes - bytesBefore);
   }
 
   #writeSoon(client: ClientConnection): void {
@@ -279,7 +290,7 @@ export class ClientListener {
       ? OWN_PROCESS
       : this.#options.access.identify({ certificateName: clientNameIn(stream, this.#options.trust) });
     new Conversation(client, this.#reading, limits.frameBytes, {
-      handle: (message, transactionId) => this.#take(client, message, transactionId),
+      handle: (message, transactionId) => this.#handle(client, message, transactionId),
       // In a later step: the caller that makes room is in the middle of a turn.
       whenRoom: (run) => this.#whenRoomForMore(client, () => timers.soon(run)),
       refuse: (error) => this.#refuse(client, error),
@@ -288,8 +299,8 @@ export class ClientListener {
     this.#table.add(client);
   }
 
-  /** Takes a request. Returns whether the next one may follow at once. */
-  #take(client: ClientConnection, message: ClientRequest, transactionId: string): boolean {
+  /** Handles a request. Returns whether the next one may follow at once. */
+  #handle(client: ClientConnection, message: ClientRequest, transactionId: string): boolean {
     const bytes = bytesOf(message);
     const number = this.#options.luids.nextNumber("client-request");
     client.expectAnswer();

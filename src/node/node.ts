@@ -34,7 +34,6 @@ import { peerProblemOf } from "./proofs.ts";
 import { recoverySentences } from "./recovery_sentences.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
 import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./replica_options.ts";
-import { TurnClock } from "./turn_clock.ts";
 import { TurnLoop } from "./turn_loop.ts";
 import { TurnWatch } from "./turn_watch.ts";
 
@@ -61,7 +60,6 @@ export class Node {
   readonly #luids = new LuidSource();
   /** The frame that was made last. Its link copies it. */
   readonly #frame = new ByteWriter();
-  readonly #clock: TurnClock;
   readonly #loop: TurnLoop;
   readonly #directory: DataDirectory;
   readonly #replica: Replica<ClientAsker>;
@@ -95,8 +93,7 @@ export class Node {
       clientMsgs,
       isPolite: options.isPolite ?? config.isPolite,
     });
-    this.#clock = new TurnClock(platform);
-    this.#sightings = new Sightings(this.#clock, platform, paces);
+    this.#sightings = new Sightings(platform, paces);
     this.#log = this.#narrator.tell;
     const now = () => platform.now();
     const trouble = this.#trouble = new TroubleLog(this.#log, now);
@@ -126,7 +123,7 @@ export class Node {
     const shared = {
       luids: this.#luids,
       trouble,
-      timers: this.#clock,
+      timers: platform,
       onShortage,
       shares: memorySharesOf(config.limits.memoryBytes, parts.machineBytes ?? 0),
       limits: config.limits,
@@ -362,6 +359,7 @@ export class Node {
         subscribed: (asker, news) => this.#clientListener.tell(asker, news),
         answered: () => this.#clientListener.flush(),
         tell: (event) => this.#tell(event),
+        hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,
         isTurnLong: () => this.#watch.isLong,
       },
       platform.now(),
@@ -383,14 +381,9 @@ export class Node {
   }
 
   #makeLinks(trouble: TroubleLog): PeerLinks {
-    const platform = this.#platform;
     const { config } = this.#options;
     return new PeerLinks({
-      platform: {
-        now: () => this.#clock.now(),
-        after: (delayMs, run) => platform.after(delayMs, run),
-        connect: (host, port, on) => platform.connect(host, port, on),
-      },
+      platform: this.#platform,
       lingerMs: config.lingerMs,
       stallMs: STALL_MS,
       maxQueuedBytes: MAX_QUEUED_BYTES_PER_PEER,

@@ -22,21 +22,21 @@ const BATCH_READ_BYTES = 64 * 1024;
  * otherwise hold hundreds of buffers.
  */
 const MAX_BATCH_READERS = 128;
-/** How much the connections of a listener may read in one turn of the event loop: some milliseconds of work. */
-export const READ_BYTES_PER_TURN = 4 * 1024 * 1024;
+/** How much the connections of a listener may read in one turn of the event loop. */
+export const READ_BYTES_PER_TURN = 1024 * 1024;
 
 /**
  * Short packets cost work too: a client that sent eight thousand reads at once stopped everything else for a tenth of a
- * second. So each packet counts as `PACKET_BYTES`, which allows two thousand in a turn.
+ * second. So each packet counts as `PACKET_BYTES`, which allows a thousand in a turn.
  */
-const PACKET_BYTES = 2 * 1024;
+const PACKET_BYTES = 1024;
 /** What each further put in a packet counts as. */
-const PUT_BYTES = 512;
+const PUT_BYTES = 128;
 
 /**
- * Whoever sends little is served in any case: of each read so many packets are taken although the budget of the turn is
- * used up, and the next read follows if the last one was no longer than this. Without it, a client with one request
- * waits behind thousands of others' requests, a turn for each client that sent them.
+ * A client that sends little is served in any case. Of a read that has emptied its socket, this many packets are
+ * handled although the budget of the turn is used up. The next read follows at once if the last one was no longer than
+ * this. Otherwise a single request would wait behind thousands of others' requests.
  */
 const PROMPT_PACKETS = 2;
 const PROMPT_READ_BYTES = 4 * 1024;
@@ -82,6 +82,8 @@ export class PacketIntake {
   /** The size of the last read, and whether it completed a frame. */
   #cameBytes = 0;
   #isWhole = false;
+  /** Whether the last read has emptied the socket. */
+  #isCaughtUp = true;
   #promptLeft = 0;
   #isClosed = false;
 
@@ -96,7 +98,8 @@ export class PacketIntake {
   readonly readOn = (): void => {
     if (this.#isClosed) return;
     const { budget } = this.#shared;
-    if (!budget.hasRoom && this.#cameBytes > PROMPT_READ_BYTES) return budget.whenRoom(this.readOn);
+    const isPrompt = this.#cameBytes <= PROMPT_READ_BYTES;
+    if (!budget.hasRoom && !isPrompt) return budget.whenRoom(this.readOn, this.#isCaughtUp);
     // Paid ahead, as if as much came again. Else all who wait would find room, and begin their reads in the same turn.
     budget.spend(this.#cameBytes);
     this.#stream.read(this.#large ?? this.#own);
@@ -108,41 +111,52 @@ export class PacketIntake {
     if (byteCount === null) return this.#finish(incompletenessOf(this.#reader));
     // Short reads too: hundreds of connections that were read in short pieces held up a leader until it was deposed.
     this.#shared.budget.spend(Math.max(0, byteCount - this.#cameBytes));
+    const buffer = this.#large ?? this.#own;
     this.#cameBytes = byteCount;
-    this.#promptLeft = PROMPT_PACKETS;
+    this.#isCaughtUp = byteCount < buffer.length;
+    this.#promptLeft = this.#isCaughtUp ? PROMPT_PACKETS : 0;
     this.#isWhole = false;
-    this.#reader.push((this.#large ?? this.#own).subarray(0, byteCount));
+    this.#reader.push(buffer.subarray(0, byteCount));
     this.resume();
   }
 
   /** Continues after the user had asked for a break. */
   readonly resume = (): void => {
-    if (this.#isClosed) return;
-    const shared = this.#shared;
-    let isMore = true;
+    if (!this.#isClosed) this.#shared.budget.during(this.#handleRead);
+  };
+
+  readonly #handleRead = (): void => {
     try {
-      while (isMore) {
-        // Checked for each packet: hundreds of connections that waited for the same room continue in one turn.
-        if (!shared.budget.hasRoom && this.#promptLeft <= 0) return shared.budget.whenRoom(this.resume);
-        const packet = this.#reader.next();
-        if (packet === undefined) break;
-        const count = packet.family === "request" ? Math.max(1, requestCountOf(packet.message)) : 1;
-        shared.budget.spend(PACKET_BYTES + (count - 1) * PUT_BYTES);
-        this.#promptLeft -= count;
-        this.#isWhole = true;
-        isMore = this.#user.handle(packet);
-        if (this.#isClosed) return;
-      }
+      if (!this.#handlePackets()) return;
     } catch (error) {
       if (!(error instanceof PackraftError)) throw error;
       return this.#finish(error);
     }
-    if (!isMore) return;
     this.#user.heard(this.#isWhole, this.#reader.pendingBytes);
     if (this.#isClosed) return;
     this.#fitBuffer();
     this.readOn();
   };
+
+  /** Hands over the packets of the last read. Returns whether it came to their end. */
+  #handlePackets(): boolean {
+    const { budget } = this.#shared;
+    while (this.#reader.hasUnread) {
+      // Checked for each packet: hundreds of connections that waited for the same room continue in one turn.
+      if (!budget.hasRoom && this.#promptLeft <= 0) {
+        budget.whenRoom(this.resume, this.#isCaughtUp);
+        return false;
+      }
+      const packet = this.#reader.next();
+      if (packet === undefined) break;
+      const count = packet.family === "request" ? Math.max(1, requestCountOf(packet.message)) : 1;
+      budget.spend(PACKET_BYTES + (count - 1) * PUT_BYTES);
+      this.#promptLeft -= count;
+      this.#isWhole = true;
+      if (!this.#user.handle(packet) || this.#isClosed) return false;
+    }
+    return true;
+  }
 
   /** Stops reading, and gives back the buffers at once. */
   close(): void {
@@ -156,8 +170,7 @@ export class PacketIntake {
 
   #fitBuffer(): void {
     const { buffers, batchBuffers } = this.#shared;
-    const isFull = this.#cameBytes === (this.#large ?? this.#own).length;
-    if (isFull) {
+    if (!this.#isCaughtUp) {
       const batchBuffer = this.#own.length === FIRST_READ_BYTES ? batchBuffers.take() : undefined;
       if (batchBuffer !== undefined) this.#own = batchBuffer;
       else this.#large ??= buffers.take();

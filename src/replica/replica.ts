@@ -106,6 +106,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
       isDiskFull: () => this.#batches.isFull,
+      hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
       answer: (asker, responses) => output.answer(asker, responses),

@@ -61,6 +61,7 @@ export interface RequestsOptions<Asker> {
   /** With this many under way, the next batch gathers writes until one of them is committed. */
   readonly maxUncommittedBatches: number;
   readonly isDiskFull: () => boolean;
+  readonly hasRoomForAnswers: () => boolean;
   readonly hostFacts: () => HostFacts;
   readonly requestSnapshot: (asker: Asker) => void;
   readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;
@@ -346,7 +347,7 @@ export class Requests<Asker> {
   }
 
   #answerReads(): void {
-    while (this.#readsLeft > 0) {
+    while (this.#readsLeft > 0 && this.#options.hasRoomForAnswers()) {
       const run = this.#reads.takeReadable();
       if (run === undefined) return;
       this.#readsLeft -= run.reads.length;

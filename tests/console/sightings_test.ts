@@ -20,7 +20,7 @@ function elected(term: number): ReplicaEvent {
 
 Deno.test("messages are counted by what they are about, for each node that they go to", () => {
   let nowMs = 1_000;
-  const sightings = new Sightings({ now: () => nowMs }, { wallNow: () => 0 });
+  const sightings = new Sightings({ now: () => nowMs, wallNow: () => 0 });
   sightings.sent(2, appendRequest({ term: 1 }), true);
   sightings.sent(2, appendRequest({ term: 1, entries: [command(1, 1)] }), false);
   sightings.sent(3, voteRequest(2), false);
@@ -48,7 +48,7 @@ Deno.test("messages are counted by what they are about, for each node that they 
 
 Deno.test("who comes to lead says for how long nobody did", () => {
   let nowMs = 0;
-  const sightings = new Sightings({ now: () => nowMs }, { wallNow: () => 1_700_000_000_000 + nowMs });
+  const sightings = new Sightings({ now: () => nowMs, wallNow: () => 1_700_000_000_000 + nowMs });
   sightings.happened(elected(1)); // the first leader follows nobody
   sightings.received(2, appendRequest({ term: 2 }));
   nowMs = 231;
@@ -58,7 +58,7 @@ Deno.test("who comes to lead says for how long nobody did", () => {
 });
 
 Deno.test("the newest events are kept, and none that comes with every write", () => {
-  const sightings = new Sightings({ now: () => 0 }, { wallNow: () => 5 });
+  const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
   for (let term = 1; term <= MAX_EVENTS + 3; term++) {
     sightings.happened(elected(term));
     sightings.happened({ kind: "committed", upTo: term });
@@ -69,7 +69,7 @@ Deno.test("the newest events are kept, and none that comes with every write", ()
 });
 
 Deno.test("a long sentence is cut between two characters, so that it can be sent", () => {
-  const sightings = new Sightings({ now: () => 0 }, { wallNow: () => 5 });
+  const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
   sightings.happened({ kind: "diskFull", detail: "č".repeat(500) });
   const [event] = sightings.report(VIEW).events;
   assertEquals(event?.text.endsWith("čč"), true);
@@ -77,7 +77,7 @@ Deno.test("a long sentence is cut between two characters, so that it can be sent
 });
 
 Deno.test("whoever claims to be a node takes the place of the one that was heard of first", () => {
-  const sightings = new Sightings({ now: () => 0 }, { wallNow: () => 5 });
+  const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
   for (let node = 1; node <= MAX_MEMBERS + 4; node++) sightings.received(node, appendRequest({ term: 1 }));
   const { traffic } = sightings.report(VIEW);
   assertEquals([traffic.length, traffic[0]?.id], [MAX_MEMBERS, 5]);

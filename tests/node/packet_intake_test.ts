@@ -123,7 +123,7 @@ testOnLoopback("who sends one packet at a time does not wait for those who send 
     message: { type: "PingRequest" },
   });
   // Others have used up the budget, and it is never renewed.
-  const budget = new TurnBudget(1, { after: () => () => {} });
+  const budget = new TurnBudget(1, { now: () => 0, after: () => () => {} });
   budget.spend(1);
   let taken = 0;
   const take = () => void taken++;
@@ -302,7 +302,7 @@ testOnLoopback("PacketIntake tells of an incomplete frame at the end", async () 
 
 /** How many bytes are read in a turn that may read 100,000, by a connection that has only its first buffer. */
 function readInOneTurn(bytes: Uint8Array): number {
-  const budget = new TurnBudget(100_000, { after: () => () => {} });
+  const budget = new TurnBudget(100_000, { now: () => 0, after: () => () => {} });
   const none = new LargeBuffers(0, 0);
   let readBytes = 0;
   const read = (buffer: Uint8Array) => {
@@ -334,7 +334,7 @@ Deno.test("short reads count towards the budget of a turn, and so does each put 
 Deno.test("of hundreds that wait for the next turn, only as many begin to read as it has room for", () => {
   const renewals: (() => void)[] = [];
   const after = (_ms: number, run: () => void) => (renewals.push(run), () => {});
-  const shared = new SharedReading(new TurnBudget(100_000, { after }));
+  const shared = new SharedReading(new TurnBudget(100_000, { now: () => 0, after }));
   const message = {
     type: "PutRequest",
     ...SESSION,

@@ -45,22 +45,20 @@ function syncsLate(): (platform: Platform) => Platform {
   };
 }
 
-/**
- * Runs at once what a turn puts off when it has read the time of day: its flush. What `TurnClock` puts off has to wait,
- * or the node would have no time at all, which is another bug.
- */
+/** Runs at once what a turn puts off when it has read the time of day: its flush. */
 function flushesAtOnce(platform: Platform): Platform {
   let isTurnBeginning = false;
   return withOther(platform, {
-    now: () => {
-      isTurnBeginning = false;
-      return platform.now();
-    },
     wallNow: () => {
       isTurnBeginning = true;
       return platform.wallNow();
     },
-    soon: (run) => isTurnBeginning ? run() : platform.soon(run),
+    soon: (run) => {
+      const isFlush = isTurnBeginning;
+      isTurnBeginning = false;
+      if (isFlush) run();
+      else platform.soon(run);
+    },
   });
 }
 
