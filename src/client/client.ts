@@ -24,6 +24,7 @@ import { expected } from "./answers.ts";
 import { unlessAborted } from "./call_limits.ts";
 import { Caller } from "./caller.ts";
 import { OutcomeUnknownError } from "./errors.ts";
+import { eventPlatformOf } from "./event_platform.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedValue } from "./inputs.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
 import { type CallOptions, checkedOptions, checkWhole, type DraftyClientOptions } from "./options.ts";
@@ -61,9 +62,10 @@ export class DraftyClient {
   constructor(options: DraftyClientOptions) {
     const checked = checkedOptions(options);
     this.serverCount = checked.servers.length;
-    this.#caller = new Caller(checked);
+    const platform = eventPlatformOf(checked.platform);
+    this.#caller = new Caller({ ...checked, platform });
     this.#readFrom = checked.readFrom;
-    this.#writer = new Writer(this.#caller, options.clientId);
+    this.#writer = new Writer(this.#caller, options.clientId, platform);
   }
 
   /** Sets a key. Resolves when the write is committed, to the index of its entry. */

@@ -21,11 +21,11 @@ import {
 } from "../../packraft/mod.ts";
 import type { Attempt } from "./decisions.ts";
 import { PermissionError } from "./errors.ts";
+import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
-import type { ByteStream, ClientPlatform, ServerAddress } from "./platform.ts";
+import type { ServerAddress } from "./platform.ts";
 import { RequestTable } from "./request_table.ts";
 import { numberOfId, TransactionIds } from "./transaction_ids.ts";
-import { atEndOfTurn } from "./turn_clock.ts";
 
 /** The transaction id of the greeting. Requests count from 1. */
 const HELLO_ID = "0";
@@ -36,18 +36,17 @@ const HELLO_ID = "0";
 const FIRST_READ_BYTES = 4 * 1024;
 const MAX_READ_BYTES = 256 * 1024;
 const FIRST_WRITE_BYTES = 1024;
+const NO_BYTES = new Uint8Array();
 /** Values are copied into arenas of this size. They stay small because a caller may keep one value for ever. */
 const VALUE_ARENA_BYTES = 8 * 1024;
 /** Up to this many answers are copied as values are. Else each would keep a buffer as long as the longest read. */
 const FEW_ANSWERS = 8;
 /** A connection with this many requests counts as busy. */
 const MANY_REQUESTS = 1_000;
-/** How often the client checks time limits. A limit can be exceeded by this much. */
-const SWEEP_MS = 20;
-/**
- * The same where the client only waits for news, so that an idle watch does not wake the program fifty times a second.
- */
-const NEWS_SWEEP_MS = 1_000;
+/** The client checks time limits when the next one ends, but not more often than this. One can be exceeded by as much. */
+const MIN_SWEEP_MS = 20;
+/** It checks at least this often, to see whether a node that only sends news has fallen silent. */
+const MAX_SWEEP_MS = 1_000;
 /** After this much silence the client asks a node that only sends news whether it is still there. */
 const NEWS_PROBE_MS = 2_000;
 /** A node that has nothing new to tell says so every five seconds. */
@@ -82,19 +81,23 @@ interface Waiting {
   readonly onPage: ((page: Page) => void) | undefined;
 }
 
-export class Connection {
-  readonly #address: ServerAddress;
-  readonly #platform: ClientPlatform;
+export class Connection implements StreamEvents {
+  readonly #platform: EventPlatform;
   readonly #stallMs: number;
   readonly #cluster: MeantCluster;
   readonly #token: string | undefined;
   readonly #waiting = new RequestTable<Waiting>();
   readonly #ids = new TransactionIds();
-  readonly #connecting = new AbortController();
+  readonly #cancelConnecting: () => void;
   readonly #startMs: number;
   readonly #unsent = new ByteWriter(FIRST_WRITE_BYTES);
   readonly #values = new ByteArena(VALUE_ARENA_BYTES);
-  #stream: ByteStream | undefined;
+  readonly #reader = new PacketReader({ families: ["response"] });
+  #stream: EventStream | undefined;
+  #buffer = NO_BYTES;
+  /** The bytes of the present write. */
+  #leaving = NO_BYTES;
+  #hasHeard = false;
   /** Whether an answer that was handed out uses the memory of the read buffer. */
   #isBufferShared = false;
   /** The number of the last request, and of the last whose bytes the socket may have. */
@@ -106,8 +109,8 @@ export class Connection {
   #isUidDue = false;
   #heardMs: number;
   #cancelSweep: (() => void) | undefined;
-  /** Whether the next check is timed for news, which is too late for other requests. */
-  #isSweepLate = false;
+  /** When the time limits are checked next. */
+  #sweepMs = Infinity;
 
   /**
    * @param stallMs how long connecting may take, and how long the node may be silent while an answer is due
@@ -116,12 +119,11 @@ export class Connection {
    */
   constructor(
     address: ServerAddress,
-    platform: ClientPlatform,
+    platform: EventPlatform,
     stallMs: number,
     cluster: MeantCluster,
     token?: string,
   ) {
-    this.#address = address;
     this.#platform = platform;
     this.#stallMs = stallMs;
     this.#startMs = platform.now();
@@ -130,7 +132,11 @@ export class Connection {
     this.#token = token;
     // The first request does not wait for the answer to the greeting: a node of another cluster refuses both.
     this.#greet();
-    void this.#open();
+    this.#cancelConnecting = platform.connect(address.host, address.port, {
+      opened: (stream) => this.#opened(stream),
+      failed: (error) =>
+        this.#fail(reasonOf(error), error instanceof PermissionError ? "forbidden" : "unreachable"),
+    });
   }
 
   /** Whether the connection has ended. It takes no more requests then. */
@@ -169,8 +175,8 @@ export class Connection {
       settle,
       onPage,
     });
-    if (this.#stream !== undefined) this.#scheduleWrite(this.#stream);
-    if (this.#cancelSweep === undefined || this.#isSweepLate) this.#scheduleSweep(SWEEP_MS);
+    this.#scheduleWrite();
+    if (nowMs + limitMs + MIN_SWEEP_MS < this.#sweepMs) this.#scheduleSweep(nowMs + limitMs, nowMs);
     return transactionId;
   }
 
@@ -207,71 +213,76 @@ export class Connection {
    * Greets again to learn the uid. A cluster has none before its first leader; once it has served a request, it has
    * both.
    */
-  #maybeGreetAgain(stream: ByteStream, { type }: ClientResponse): void {
+  #maybeGreetAgain({ type }: ClientResponse): void {
     if (type === "ErrorResponse" || type === "RedirectResponse") return;
     this.#isUidDue = false;
     this.#greet();
-    this.#scheduleWrite(stream);
+    this.#scheduleWrite();
   }
 
-  async #open(): Promise<void> {
-    try {
-      const stream = await this.#platform.connect(this.#address, this.#connecting.signal);
-      if (this.#isClosed) return stream.close();
-      this.#stream = stream;
-      this.#heardMs = this.#platform.now();
-      if (this.#lastNumber > 0) this.#scheduleWrite(stream);
-      await this.#read(stream);
-    } catch (error) {
-      if (error instanceof PermissionError) this.#fail(error.message, "forbidden");
-      else this.#fail(reasonOf(error));
-    }
+  #opened(stream: EventStream): void {
+    this.#stream = stream;
+    this.#heardMs = this.#platform.now();
+    stream.begin(this);
+    if (this.#lastNumber > 0) this.#scheduleWrite();
+    stream.read(this.#buffer = new Uint8Array(FIRST_READ_BYTES));
   }
 
   /** Writes at the end of the turn, so that all requests of the turn share the write. */
-  #scheduleWrite(stream: ByteStream): void {
-    if (this.#isWriting) return;
+  #scheduleWrite(): void {
+    if (this.#isWriting || this.#stream === undefined) return;
     this.#isWriting = true;
-    atEndOfTurn(() => void this.#write(stream));
+    this.#platform.soon(this.#write);
   }
 
-  async #write(stream: ByteStream): Promise<void> {
+  readonly #write = (): void => {
+    this.#isWriting = this.#unsent.length > 0 && !this.#isClosed;
+    if (!this.#isWriting) return;
+    this.#sentUpTo = this.#lastNumber;
+    this.#stream?.write(this.#leaving = this.#unsent.take());
+  };
+
+  taken(bytesLeft: number): void {
+    if (bytesLeft > 0) return;
+    this.#unsent.giveBack(this.#leaving);
+    this.#leaving = NO_BYTES;
+    this.#write();
+  }
+
+  came(byteCount: number | null): void {
+    if (byteCount === null) {
+      return this.#fail(this.#hasHeard ? "the node closed the connection" : CLOSED_WITHOUT_A_WORD);
+    }
+    this.#hasHeard = true;
+    this.#heardMs = this.#platform.now();
+    const { length } = this.#buffer;
+    this.#reader.push(this.#buffer.subarray(0, byteCount));
+    for (let packet = this.#nextPacket(); packet !== undefined; packet = this.#nextPacket()) {
+      this.#handle(packet);
+    }
+    if (this.#isClosed) return;
+    // All whole answers have been handed out, and the reader has copied the rest: the buffer is free.
+    const isFilled = byteCount === length && length < MAX_READ_BYTES;
+    if (isFilled || this.#isBufferShared) this.#buffer = new Uint8Array(length * (isFilled ? 2 : 1));
+    this.#isBufferShared = false;
+    this.#stream?.read(this.#buffer);
+  }
+
+  ended(reason: unknown): void {
+    this.#fail(reasonOf(reason));
+  }
+
+  /** Bytes that are no packraft end the connection. */
+  #nextPacket(): Packet | undefined {
+    if (this.#isClosed || !this.#reader.hasUnread) return undefined;
     try {
-      while (this.#unsent.length > 0 && !this.#isClosed) {
-        const bytes = this.#unsent.take();
-        this.#sentUpTo = this.#lastNumber;
-        for (let offset = 0; offset < bytes.length;) {
-          offset += await stream.write(offset === 0 ? bytes : bytes.subarray(offset));
-        }
-        this.#unsent.giveBack(bytes);
-      }
-      this.#isWriting = false;
+      return this.#reader.next();
     } catch (error) {
-      this.#fail(reasonOf(error));
+      return void this.#fail(reasonOf(error));
     }
   }
 
-  async #read(stream: ByteStream): Promise<void> {
-    const reader = new PacketReader({ families: ["response"] });
-    let buffer = new Uint8Array(FIRST_READ_BYTES);
-    let hasHeard = false;
-    for (;;) {
-      const count = await stream.read(buffer);
-      if (count === null) {
-        return this.#fail(hasHeard ? "the node closed the connection" : CLOSED_WITHOUT_A_WORD);
-      }
-      hasHeard = true;
-      this.#heardMs = this.#platform.now();
-      reader.push(buffer.subarray(0, count));
-      for (let packet = reader.next(); packet !== undefined; packet = reader.next()) this.#take(packet);
-      // All whole answers have been handed out, and the reader has copied the rest: the buffer is free.
-      const isFilled = count === buffer.length && count < MAX_READ_BYTES;
-      if (isFilled || this.#isBufferShared) buffer = new Uint8Array(buffer.length * (isFilled ? 2 : 1));
-      this.#isBufferShared = false;
-    }
-  }
-
-  #take({ envelope, message }: Packet): void {
+  #handle({ envelope, message }: Packet): void {
     if (!("transactionId" in envelope)) return; // the reader accepts no such family
     let response = message as ClientResponse;
     const { transactionId } = envelope;
@@ -288,7 +299,7 @@ export class Connection {
     }
     const waiting = this.#waiting.get(numberOfId(transactionId));
     if (waiting?.transactionId !== transactionId) return; // it came too late
-    if (this.#isUidDue && this.#stream !== undefined) this.#maybeGreetAgain(this.#stream, response);
+    if (this.#isUidDue) this.#maybeGreetAgain(response);
     if (response.type === "GetResponse") {
       const { type, found, appliedIndex, isAgeKnown, ageMs } = response;
       response = { type, found, value: this.#values.copy(response.value), appliedIndex, isAgeKnown, ageMs };
@@ -314,22 +325,27 @@ export class Connection {
     waiting.settle({ kind: "answered", responses });
   }
 
-  #scheduleSweep(delayMs: number): void {
+  #scheduleSweep(dueMs: number, nowMs: number): void {
+    const connectedByMs = this.#stream === undefined ? this.#startMs + this.#stallMs : Infinity;
+    const leftMs = Math.ceil(Math.min(dueMs, connectedByMs) - nowMs);
+    const delayMs = Math.max(MIN_SWEEP_MS, Math.min(leftMs, MAX_SWEEP_MS));
     this.#cancelSweep?.();
-    this.#isSweepLate = delayMs > SWEEP_MS;
-    this.#cancelSweep = this.#platform.after(delayMs, () => {
-      this.#cancelSweep = undefined;
-      this.#sweep(this.#platform.now());
-      if (this.#waiting.size === 0 || this.#cancelSweep !== undefined) return;
-      const isForNews = this.#waiting.every(({ limitMs }) => limitMs === NEWS_SILENCE_MS);
-      this.#scheduleSweep(isForNews ? NEWS_SWEEP_MS : SWEEP_MS);
-      const nowMs = this.#platform.now();
-      // If the node does not answer this, the connection has failed, and another one brings the news.
-      if (isForNews && nowMs - this.#heardMs >= NEWS_PROBE_MS) {
-        this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => {});
-      }
-    });
+    this.#sweepMs = nowMs + delayMs;
+    this.#cancelSweep = this.#platform.after(delayMs, this.#onSweepDue);
   }
+
+  readonly #onSweepDue = (): void => {
+    const nowMs = this.#platform.now();
+    this.#sweep(nowMs);
+    this.#sweepMs = Infinity;
+    if (this.#waiting.size === 0) return;
+    const all = this.#waiting.all();
+    this.#scheduleSweep(all.reduce((dueMs, { expiresMs }) => Math.min(dueMs, expiresMs), Infinity), nowMs);
+    // If the node does not answer this, the connection has failed, and another one brings the news.
+    if (nowMs - this.#heardMs >= NEWS_PROBE_MS && all.every(({ limitMs }) => limitMs === NEWS_SILENCE_MS)) {
+      this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => {});
+    }
+  };
 
   #sweep(nowMs: number): void {
     if (this.#stream === undefined && nowMs - this.#startMs >= this.#stallMs) {
@@ -353,14 +369,11 @@ export class Connection {
   #fail(reason: string, unsent: "unreachable" | "forbidden" = "unreachable"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#connecting.abort();
+    if (this.#stream === undefined) this.#cancelConnecting();
     this.#cancelSweep?.();
     this.#unsent.reset();
-    try {
-      this.#stream?.close();
-    } catch {
-      // The other side closed it first.
-    }
+    this.#stream?.close();
+    this.#reader.close();
     const waiting = this.#waiting.all();
     this.#waiting.clear();
     for (const one of waiting) one.settle(this.#unansweredOf(one, reason, unsent));

@@ -4,17 +4,19 @@
  *
  * @module
  */
-import type { ClientPlatform, ServerAddress } from "./platform.ts";
-import { nameOf } from "./platform.ts";
+import type { EventPlatform } from "./event_platform.ts";
+import { nameOf, type ServerAddress } from "./platform.ts";
+
+type Timers = Pick<EventPlatform, "after" | "soon">;
 
 export class LeaderSearch {
-  readonly #platform: ClientPlatform;
+  readonly #platform: Timers;
   readonly #wakers = new Set<() => void>();
   #leader: ServerAddress | undefined;
   /** The request that looks for the leader. */
   #scout: object | undefined;
 
-  constructor(platform: ClientPlatform) {
+  constructor(platform: Timers) {
     this.#platform = platform;
   }
 
@@ -43,25 +45,23 @@ export class LeaderSearch {
    * Makes `request` wait for `pauseMs`. If another request looks for the leader, it waits instead until that one has
    * found something or given up. It never waits longer than `maxMs`.
    */
-  pause(request: object, pauseMs: number, maxMs: number): Promise<void> {
+  pause(request: object, pauseMs: number, maxMs: number, goOn: () => void): void {
     if (this.#leader === undefined) this.#scout ??= request;
     const isLookedFor = this.isUnderWay && this.#scout !== request;
-    return this.sleep(isLookedFor ? maxMs : Math.min(pauseMs, maxMs));
+    this.sleep(isLookedFor ? maxMs : Math.min(pauseMs, maxMs), goOn);
   }
 
-  /** Waits for `ms`, or until a leader is found or the search ends. */
-  sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = () => {
-        cancel();
-        this.#wakers.delete(wake);
-        resolve();
-      };
-      // Timers count whole milliseconds. One that rings a fraction early would leave some time, and the caller would
-      // use it.
-      const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
-      this.#wakers.add(wake);
-    });
+  /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
+  sleep(ms: number, goOn: () => void): void {
+    const wake = () => {
+      cancel();
+      this.#wakers.delete(wake);
+      this.#platform.soon(goOn);
+    };
+    // Timers count whole milliseconds. One that rings a fraction early would leave some time, and the caller would
+    // use it.
+    const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
+    this.#wakers.add(wake);
   }
 
   /** `request` is over. If it looked for the leader, another request takes over the search. */

@@ -9,12 +9,14 @@
 import { CLIENT_ID_BYTES, type ClientRequestOf, type ClientResponse } from "../../packraft/mod.ts";
 import { expected } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
-import type { Caller, CallUser } from "./caller.ts";
+import type { Caller } from "./caller.ts";
 import { SessionLostError } from "./errors.ts";
+import type { EventPlatform } from "./event_platform.ts";
+import type { CallUser } from "./pursuit.ts";
 import { type WriteSession, WriteWindow } from "./write_window.ts";
 
 /** How one kind of write is asked for and answered. `subject` is its key or command. */
-interface WriteKind<Result> {
+export interface WriteKind<Result> {
   requestOf(
     session: WriteSession,
     subject: Uint8Array,
@@ -70,11 +72,18 @@ export class Writer {
   readonly caller: Caller;
   readonly isIdChosen: boolean;
   window: WriteWindow;
+  readonly #chance: Pick<EventPlatform, "randomBytes">;
 
-  constructor(caller: Caller, clientId: Uint8Array | undefined) {
+  constructor(caller: Caller, clientId: Uint8Array | undefined, chance: Pick<EventPlatform, "randomBytes">) {
     this.caller = caller;
     this.isIdChosen = clientId !== undefined;
-    this.window = new WriteWindow(clientId?.slice() ?? randomClientId());
+    this.#chance = chance;
+    this.window = new WriteWindow(clientId?.slice() ?? chance.randomBytes(CLIENT_ID_BYTES));
+  }
+
+  /** Later writes get a new client id. */
+  beginSession(): void {
+    this.window = new WriteWindow(this.#chance.randomBytes(CLIENT_ID_BYTES));
   }
 }
 
@@ -124,7 +133,7 @@ export class Write<Result> implements CallUser {
     const writer = this.#writer;
     // The cluster has forgotten this client id. Later writes get a new one, unless the caller chose the id.
     const isForgotten = error instanceof SessionLostError && !writer.isIdChosen;
-    if (isForgotten && this.#window === writer.window) writer.window = new WriteWindow(randomClientId());
+    if (isForgotten && this.#window === writer.window) writer.beginSession();
     this.#window.end(this.#sequence, false);
     if (!isForgotten || error.isRetry || this.#isBegunAnew) return this.#reject(error);
     // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
@@ -132,8 +141,4 @@ export class Write<Result> implements CallUser {
     this.#window = writer.window;
     this.send(this.#subject, this.#value);
   }
-}
-
-function randomClientId(): Uint8Array {
-  return crypto.getRandomValues(new Uint8Array(CLIENT_ID_BYTES));
 }

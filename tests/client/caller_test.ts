@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/caller.ts";
+import { eventPlatformOf } from "../../src/client/event_platform.ts";
 import type { ByteStream } from "../../src/client/mod.ts";
 import { errorResponse } from "./fake_server.ts";
 import { FakeTime } from "./fake_time.ts";
@@ -57,7 +58,7 @@ class FakeNode extends FakeTime {
       isOneShot: false,
       cluster: { id: "", uid: "" },
       onRedirect: undefined,
-      platform: this,
+      platform: eventPlatformOf(this),
     });
   }
 }

@@ -1,4 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
+import { eventPlatformOf } from "../../src/client/event_platform.ts";
 import { LeaderSearch } from "../../src/client/leader_search.ts";
 import { FakeTime } from "./fake_time.ts";
 
@@ -7,13 +8,13 @@ const SERVER = { host: "a", port: 1 };
 /** Lets a request pause and notes when it goes on. */
 function paused(search: LeaderSearch, request: object, pauseMs: number, maxMs: number): { isOver: boolean } {
   const state = { isOver: false };
-  void search.pause(request, pauseMs, maxMs).then(() => state.isOver = true);
+  search.pause(request, pauseMs, maxMs, () => state.isOver = true);
   return state;
 }
 
 Deno.test("LeaderSearch lets one request look and the others wait for what it finds", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(time);
+  const search = new LeaderSearch(eventPlatformOf(time));
   const [scout, other] = [{}, {}];
   const first = paused(search, scout, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
@@ -29,7 +30,7 @@ Deno.test("LeaderSearch lets one request look and the others wait for what it fi
 
 Deno.test("LeaderSearch lets another request look when the first gives up", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(time);
+  const search = new LeaderSearch(eventPlatformOf(time));
   const [scout, other] = [{}, {}];
   paused(search, scout, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
@@ -43,7 +44,7 @@ Deno.test("LeaderSearch lets another request look when the first gives up", asyn
 
 Deno.test("LeaderSearch lets nobody wait longer than it may", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(time);
+  const search = new LeaderSearch(eventPlatformOf(time));
   const first = paused(search, {}, 50, 20);
   const second = paused(search, {}, 50, 30);
   await time.pass(20);
@@ -54,7 +55,7 @@ Deno.test("LeaderSearch lets nobody wait longer than it may", async () => {
 
 Deno.test("LeaderSearch makes a request wait for its own pause only while the leader is known", async () => {
   const time = new FakeTime();
-  const search = new LeaderSearch(time);
+  const search = new LeaderSearch(eventPlatformOf(time));
   search.found(SERVER);
   const busy = [paused(search, {}, 10, 5_000), paused(search, {}, 10, 5_000)];
   assert(!search.isUnderWay);
@@ -63,7 +64,7 @@ Deno.test("LeaderSearch makes a request wait for its own pause only while the le
 });
 
 Deno.test("LeaderSearch forgets a leader only by its own failure", () => {
-  const search = new LeaderSearch(new FakeTime());
+  const search = new LeaderSearch(eventPlatformOf(new FakeTime()));
   search.found(SERVER);
   search.lost({ host: "b", port: 1 });
   assertEquals(search.leader, SERVER);

@@ -1,0 +1,197 @@
+/**
+ * One request whose leader is not known, or whose first attempt has failed. It follows redirects and tries again until
+ * it has an answer or its time is up. `decisions.ts` decides; this file does it.
+ *
+ * @module
+ */
+import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
+import { attemptOf, isFinal, needsLeader } from "./answers.ts";
+import type { CallLimits } from "./call_limits.ts";
+import type { Outcome } from "./connection.ts";
+import { type Attempt, doesNotLead, type RequestProgress } from "./decisions.ts";
+import { ClientClosedError, NoAnswerError, OutcomeUnknownError } from "./errors.ts";
+import type { EventPlatform } from "./event_platform.ts";
+import type { LeaderSearch } from "./leader_search.ts";
+import type { PageQueue } from "./page_queue.ts";
+import { nameOf, type ServerAddress } from "./platform.ts";
+import type { Servers } from "./servers.ts";
+import type { Troubles } from "./troubles.ts";
+
+/**
+ * With less time left than this, the client begins no further attempt after a failure. The deadline would cut the
+ * attempt short and leave the outcome of a write unknown, although all earlier attempts surely did nothing.
+ */
+const LAST_ATTEMPT_MS = 50;
+
+/** Hears how a call has ended: one of the two is called, once. */
+export interface CallUser {
+  /** With the whole answer of one node. */
+  answered(responses: readonly ClientResponse[]): void;
+  failed(error: unknown): void;
+}
+
+/** What all requests of a client share. */
+export interface Shared {
+  readonly platform: EventPlatform;
+  readonly servers: Servers;
+  readonly search: LeaderSearch;
+  readonly troubles: Troubles;
+  readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
+}
+
+export interface Call {
+  readonly request: ClientRequest;
+  readonly limits: CallLimits;
+  readonly user: CallUser;
+  /** Takes the pages of a long answer as they come. */
+  readonly pages?: PageQueue | undefined;
+}
+
+export class Pursuit {
+  readonly #shared: Shared;
+  readonly #call: Call;
+  readonly #progress: RequestProgress;
+  readonly #isForLeader: boolean;
+
+  constructor(shared: Shared, call: Call, progress: RequestProgress) {
+    this.#shared = shared;
+    this.#call = call;
+    this.#progress = progress;
+    this.#isForLeader = needsLeader(call.request);
+  }
+
+  /** Makes the first attempt. If other requests already look for the leader, it waits for what they find. */
+  begin(server: ServerAddress): void {
+    const { platform, search, troubles } = this.#shared;
+    const { limits } = this.#call;
+    const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
+    if (!this.#isForLeader || !search.isUnderWay) return this.#step(() => this.#attempt(server));
+    search.pause(this.#progress, 0, limits.deadlineMs - platform.now(), () => {
+      const leftMs = limits.deadlineMs - platform.now();
+      // The search was given up, and it is too late to begin another.
+      const isLate = search.leader === undefined && leftMs < LAST_ATTEMPT_MS;
+      if (isLate && troubles.isKnownSince(beganMs(limits))) search.sleep(leftMs, attempt);
+      else attempt();
+    });
+  }
+
+  /** Goes on after an attempt at `server`. */
+  goOn(server: ServerAddress, outcome: Outcome): void {
+    this.#step(() => this.#decide(server, outcome));
+  }
+
+  /** Whatever a step throws ends the call. */
+  #step(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.#end(() => this.#call.user.failed(error));
+    }
+  }
+
+  /** The user hears of the end in a step of its own: it may begin the next call, and its errors are not this one's. */
+  #end(tell: () => void): void {
+    this.#shared.search.ended(this.#progress);
+    this.#shared.platform.soon(tell);
+  }
+
+  #attempt(server: ServerAddress): void {
+    const { platform, servers } = this.#shared;
+    // In a later step: the connection that tells the outcome is in the middle of its own work.
+    const ended = (outcome: Outcome) => platform.soon(() => this.goOn(server, outcome));
+    servers.attempt(server, this.#call.request, this.#leftMs(), ended, this.#call.pages);
+  }
+
+  #decide(server: ServerAddress, outcome: Outcome): void {
+    const { request, pages, user } = this.#call;
+    if (pages?.isBegun === true && !isFinal(request, outcome)) throw brokenOff(server, outcome);
+    const attempt = attemptOf(request, outcome);
+    const decision = this.#progress.after(server, attempt);
+    this.#noteTrouble(server, attempt);
+    this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
+    switch (decision.kind) {
+      case "done":
+        return this.#end(() => user.answered(outcome.kind === "answered" ? outcome.responses : []));
+      case "fail":
+        throw decision.error;
+      case "try":
+        if (decision.leader === undefined) return this.#attempt(decision.server);
+        return this.#redirect(server, decision.leader, decision.server);
+      case "pause":
+        return this.#pause(decision.pauseMs, decision.server);
+    }
+  }
+
+  #redirect(namedBy: ServerAddress, leader: number, address: ServerAddress): void {
+    const { platform, servers, onRedirect } = this.#shared;
+    const follow = () => {
+      if (!servers.isTrusted(address)) throw this.#progress.strange(namedBy, address);
+      onRedirect?.(leader, address);
+      this.#attempt(address);
+    };
+    if (servers.isTrusted(address)) follow();
+    else servers.learnMembers(namedBy, this.#leftMs(), () => platform.soon(() => this.#step(follow)));
+  }
+
+  /** Waits before the next attempt; until the deadline, if the attempt would begin too late. */
+  #pause(pauseMs: number, next: ServerAddress): void {
+    const { search } = this.#shared;
+    const leftMs = this.#leftMs();
+    const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
+    const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
+    if (this.#isForLeader) search.pause(this.#progress, ms, leftMs, attempt);
+    else search.sleep(ms, attempt);
+  }
+
+  #leaderOr(server: ServerAddress): ServerAddress {
+    return (this.#isForLeader ? this.#shared.search.leader : undefined) ?? server;
+  }
+
+  /** How long the call may still take, in ms. Throws if its time is up, it was aborted, or the client is closed. */
+  #leftMs(): number {
+    const { servers, troubles } = this.#shared;
+    const { limits } = this.#call;
+    const { mayHaveTakenEffect } = this.#progress;
+    limits.signal?.throwIfAborted();
+    if (servers.isClosed) {
+      throw mayHaveTakenEffect
+        ? new OutcomeUnknownError("the client was closed, outcome unknown: the write may have taken effect")
+        : new ClientClosedError("the client was closed");
+    }
+    const leftMs = limits.deadlineMs - servers.turnMs;
+    if (leftMs <= 0) throw troubles.timedOut(limits.timeoutMs, beganMs(limits), mayHaveTakenEffect);
+    return leftMs;
+  }
+
+  /**
+   * Notes a failure. An attempt that the deadline cut short is no news about a server that this request already has a
+   * result from.
+   */
+  #noteTrouble(server: ServerAddress, attempt: Attempt): void {
+    const { platform, troubles } = this.#shared;
+    const { limits } = this.#call;
+    const [name, nowMs] = [nameOf(server), platform.now()];
+    const isCutShort = attempt.kind === "unanswered" && nowMs >= limits.deadlineMs;
+    if (!isCutShort || !troubles.isKnownSince(beganMs(limits), name)) troubles.note(name, attempt, nowMs);
+  }
+
+  #learn(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
+    const { search, troubles } = this.#shared;
+    if (isFromLeader) {
+      search.found(server);
+      troubles.clear();
+    } else if (doesNotLead(attempt)) {
+      search.lost(server);
+    }
+  }
+}
+
+function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
+  return deadlineMs - timeoutMs;
+}
+
+/** The error when an answer breaks off after a part was handed out: another node cannot continue it. */
+function brokenOff(server: ServerAddress, outcome: Outcome): NoAnswerError {
+  const why = outcome.kind === "answered" ? "it answered with something else" : outcome.reason;
+  return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ask again for all of it`);
+}
