@@ -21,7 +21,7 @@ export const runAdopt = onDirectory("adopt", (path, given, io) => {
   io.out(summaryOf(found, Date.now()));
   if (memory === "lost") {
     throw new CommandError(
-      EXIT_CODES.corruption,
+      "incompleteLog",
       `${path} does not hold all that its node promised: start the node, and it fetches what it lacks from the others`,
     );
   }
@@ -35,7 +35,7 @@ export const runAdopt = onDirectory("adopt", (path, given, io) => {
         "Started as it is, it asks the other nodes, and waits until they have answered.\n",
     );
     if (io.ask('adopt it? Type "yes": ')?.toLowerCase() !== "yes") {
-      throw new CommandError(EXIT_CODES.no, `${path} is not adopted, and nothing was changed`);
+      throw new CommandError("declined", `${path} is not adopted, and nothing was changed`);
     }
   }
   adoptDirectory(fileSystem, path, { clusterId, node });

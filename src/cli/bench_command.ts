@@ -113,7 +113,7 @@ class Bench {
     if (idle === undefined) return EXIT_CODES.done;
     const { work, inflight, firstError } = idle.figures;
     const why = firstError === undefined ? "" : `: ${firstError}`;
-    throw new CommandError(EXIT_CODES.noAnswer, `no ${work} with ${inflight} in flight was answered${why}`);
+    throw new CommandError("noAnswer", `no ${work} with ${inflight} in flight was answered${why}`);
   }
 
   /** Waits for a leader. If there is none, rejects with an error that has an exit code. */

@@ -43,7 +43,7 @@ async function init(files: CertificateFiles, given: Arguments, io: CliIo): Promi
   if (given.flags.has("retire")) return retire(files, authorities, given, io);
   if (oldest !== undefined && !given.flags.has("next")) {
     throw new CommandError(
-      EXIT_CODES.configuration,
+      "authorityExists",
       `${files.authorityPath} is there already, and is not overwritten; for another authority beside it, give --next`,
     );
   }
@@ -76,7 +76,7 @@ function retire(
   const newest = authorities.at(-1);
   if (newest === undefined || authorities.length === 1) {
     throw new CommandError(
-      EXIT_CODES.no,
+      "nothingToDo",
       `${files.authorityPath} has no older authority, and was not changed`,
     );
   }

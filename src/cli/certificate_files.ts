@@ -8,7 +8,7 @@
  */
 import type { X509Certificate } from "node:crypto";
 import type { KeyPair } from "./authority.ts";
-import { CommandError, EXIT_CODES } from "./errors.ts";
+import { CommandError } from "./errors.ts";
 
 /** Loaded with this file: no other command should wait for it. */
 const { X509Certificate: Certificate } = await import("node:crypto");
@@ -40,7 +40,7 @@ export class CertificateFiles {
     const cert = this.authorities().at(-1);
     if (cert === undefined) {
       throw new CommandError(
-        EXIT_CODES.configuration,
+        "noAuthority",
         `${this.directory} has no authority; make one first: drafty cert init`,
       );
     }
@@ -48,7 +48,7 @@ export class CertificateFiles {
     const key = readIfThere(path);
     if (key !== undefined) return { cert, key };
     throw new CommandError(
-      EXIT_CODES.configuration,
+      "noSecretFile",
       `${path} is missing, the key of the authority; certificates are made where it is`,
     );
   }

@@ -88,7 +88,7 @@ class Lesson {
     const { promise, resolve, reject } = Promise.withResolvers<RegExpExecArray>();
     const timer = setTimeout(
       () =>
-        reject(new CommandError(EXIT_CODES.no, `not so after ${PATIENCE_MS / 1_000} s: ${pattern.source}`)),
+        reject(new CommandError("demoFailed", `not so after ${PATIENCE_MS / 1_000} s: ${pattern.source}`)),
       PATIENCE_MS,
     );
     this.#waiting = { pattern, resolve };

@@ -8,7 +8,7 @@ import { loadClusterConfig, type TlsConfig } from "../config/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { hasToken } from "./credentials.ts";
 import { environmentVariable } from "./environment.ts";
-import { CommandError, EXIT_CODES } from "./errors.ts";
+import { CommandError } from "./errors.ts";
 
 /** Paths that go before those of the configuration. A command without one needs the first. */
 const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_TLS_KEY" } as const;
@@ -30,7 +30,7 @@ export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): Client
   const missing = (["ca", "cert", "key"] as const).find((name) => paths[name] === undefined);
   if (missing !== undefined && (paths.cert ?? paths.key) !== undefined) {
     throw new CommandError(
-      EXIT_CODES.configuration,
+      "badCertificate",
       `${VARIABLES[missing]} is not set; a client certificate needs ${Object.values(VARIABLES).join(", ")}`,
     );
   }
@@ -71,7 +71,7 @@ function textOf(path: string): string {
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound ? "no such file" : String(error);
     throw new CommandError(
-      EXIT_CODES.configuration,
+      "badCertificate",
       `${path} cannot be read: ${why}; see [tls] in the configuration, and ${
         Object.values(VARIABLES).join(", ")
       }`,

@@ -25,7 +25,7 @@ interface Row {
 
 export async function runConnectBench(options: BenchOptions, io: CliIo): Promise<number> {
   if (typeof Deno.openKv !== "function") {
-    throw new CommandError(EXIT_CODES.usage, "bench --connect needs Deno's client of Deno KV: --unstable-kv");
+    throw new CommandError("badUsage", "bench --connect needs Deno's client of Deno KV: --unstable-kv");
   }
   return await inLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, folder) => {
     for (const { address } of cluster.nodes) cluster.start(address.id);

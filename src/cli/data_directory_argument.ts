@@ -6,7 +6,7 @@
 import { FileSystemError } from "../storage/file_system.ts";
 import type { Arguments } from "./arguments.ts";
 import type { Run } from "./command.ts";
-import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
+import { CommandError, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 
 /** The names of the files in which a node keeps its data. */
@@ -57,7 +57,7 @@ function refuseParent(command: string, path: string): void {
   const nodes = namesIn(path).filter((name) => /^[1-9]\d*$/.test(name) && isOfOneNode(`${path}/${name}`));
   if (nodes.length === 0) return;
   throw new CommandError(
-    EXIT_CODES.dataDirectory,
+    "badDirectory",
     `${path} is not a node's own directory; give one of those in it: ` +
       `drafty ${command} ${path}/${Math.min(...nodes.map(Number))}`,
   );
@@ -76,16 +76,16 @@ function refusalOf(error: FileSystemError, path: string): CommandError {
   switch (error.code) {
     case "denied":
       return new CommandError(
-        EXIT_CODES.dataDirectory,
+        "badDirectory",
         `data directory ${path} is not open to you (${error.message}): do this as the user that runs the node`,
       );
     case "noSpace":
-      return new CommandError(EXIT_CODES.io, `${error.message}: free some space, and try again`);
+      return new CommandError("noSpace", `${error.message}: free some space, and try again`);
     case "io":
-      return new CommandError(EXIT_CODES.io, `${error.message}: check the disk`);
+      return new CommandError("diskFailed", `${error.message}: check the disk`);
     default:
       return new CommandError(
-        EXIT_CODES.dataDirectory,
+        "directoryInUse",
         `${error.message}: the files changed meanwhile; try again when the node is down`,
       );
   }

@@ -41,12 +41,12 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
   const database = databases.find(({ space }) => space === name);
   if (database === undefined) {
     const known = databases.map(({ space }) => space).join(", ") || "none";
-    throw new CommandError(EXIT_CODES.no, `there is no database ${name}; there are: ${known}`);
+    throw new CommandError("noSuchName", `there is no database ${name}; there are: ${known}`);
   }
   if (io.terminal !== undefined && !given.flags.has("yes")) {
     const keys = database.pairCount === 1 ? "1 key" : `${database.pairCount} keys`;
     const answer = io.ask(`Database ${name} has ${keys}. To remove it with all of them, type its name: `);
-    if (answer !== name) throw new CommandError(EXIT_CODES.no, `database ${name} is not removed`);
+    if (answer !== name) throw new CommandError("declined", `database ${name} is not removed`);
   }
   await store.dropDatabase(database.space);
   io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${name}\n`);

@@ -13,12 +13,16 @@ import type { CliIo } from "./io.ts";
 import { inLocalCluster, type LocalCluster } from "./local_cluster.ts";
 import { typedCommand } from "./self.ts";
 import { type NodeStatus, statusOf } from "../explanation/node_status.ts";
+import { CommandError } from "./errors.ts";
 import { statusTable } from "./status_command.ts";
 
 /** A step had a wrong result. */
-export class DemoFailure extends Error {
+export class DemoFailure extends CommandError {
   override readonly name = "DemoFailure";
-  readonly exitCode = 1;
+
+  constructor(message: string) {
+    super("demoFailed", message);
+  }
 }
 
 const NODE_COUNT = 3;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/drafty_error.ts";
+import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import type { ClientError, ClientErrorCode } from "../client/errors.ts";
 import type { ConfigErrorCode } from "../config/errors.ts";
 import type { MachineErrorCode } from "../machine/mod.ts";
@@ -34,21 +34,66 @@ export const EXIT_CODES = {
   internal: 70,
 } as const;
 
+/** Who can do something about each error that a command finds itself. Some of these codes come from below too. */
+const COMMAND_FAULTS = {
+  authorityExists: "operator",
+  badCertificate: "operator",
+  badConfiguration: "operator",
+  badDirectory: "operator",
+  badUsage: "caller",
+  declined: "caller",
+  demoFailed: "program",
+  directoryInUse: "operator",
+  diskFailed: "machine",
+  incompleteFile: "caller",
+  incompleteLog: "operator",
+  interrupted: "caller",
+  ioFailed: "machine",
+  nameInUse: "caller",
+  noAnswer: "cluster",
+  noAuthority: "operator",
+  noSecretFile: "operator",
+  noSpace: "machine",
+  noSuchName: "caller",
+  nothingToDo: "caller",
+  notReady: "cluster",
+  unreachable: "cluster",
+} as const satisfies Record<string, Fault>;
+
+type CommandErrorCode = keyof typeof COMMAND_FAULTS;
+
 type ErrorCode =
   | ClientErrorCode
+  | CommandErrorCode
   | ConfigErrorCode
   | CredentialsErrorCode
   | ListenErrorCode
   | MachineErrorCode
   | NodeErrorCode
   | ReplicaErrorCode
-  | StorageErrorCode;
+  | StorageErrorCode
+  | "missingPermission";
 
 /** The exit code for each code of an error. `docs/operations.md` has the same table. */
 export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
+  // Errors of commands.
+  authorityExists: "configuration",
+  badUsage: "usage",
+  declined: "no",
+  demoFailed: "no",
+  incompleteFile: "io",
+  incompleteLog: "corruption",
+  interrupted: "noAnswer",
+  ioFailed: "io",
+  nameInUse: "no",
+  noAuthority: "configuration",
+  noSuchName: "no",
+  nothingToDo: "no",
+  notReady: "noAnswer",
   // Errors of requests.
   badRequest: "usage",
   clientClosed: "noAnswer",
+  connectionClosed: "noAnswer",
   noAnswer: "noAnswer",
   noLeader: "noAnswer",
   notNow: "no",
@@ -94,22 +139,31 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   runsElsewhere: "identity",
   outdatedProgram: "version",
   // Bugs.
+  badAnswer: "internal",
   brokenMachine: "internal",
   internal: "internal",
+  missingPermission: "internal",
 };
 
-/** The command line is wrong. The message says what would be right. */
-export class UsageError extends Error {
-  override readonly name = "UsageError";
-  readonly exitCode = EXIT_CODES.usage;
+/** A command could not do its work. The message says what helps. */
+export class CommandError extends DraftyError {
+  override readonly name: string = "CommandError";
+  override readonly code: CommandErrorCode;
+  override readonly fault: Fault;
+
+  constructor(code: CommandErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.code = code;
+    this.fault = COMMAND_FAULTS[code];
+  }
 }
 
-/** A command could not do its work. */
-export class CommandError extends Error {
-  override readonly name = "CommandError";
+/** The command line is wrong. The message says what would be right. */
+export class UsageError extends CommandError {
+  override readonly name = "UsageError";
 
-  constructor(readonly exitCode: number, message: string) {
-    super(message);
+  constructor(message: string) {
+    super("badUsage", message);
   }
 }
 
@@ -118,8 +172,8 @@ export interface ErrorEnd {
   readonly exitCode: number;
   /** One line, never a stack trace. */
   readonly message: string;
-  /** The kind of error, for programs. Errors of the command line itself have none. */
-  readonly code?: string;
+  /** The kind of error, for programs. */
+  readonly code: ErrorCode;
   /** For a failed request: whether it may have changed something. */
   readonly outcome?: "not_done" | "unknown";
 }
@@ -129,7 +183,8 @@ export function endOfError(error: unknown): ErrorEnd {
   const message = error instanceof Error ? error.message : String(error);
   const line = message.replaceAll(/\s*\n\s*/g, " ");
   if (error instanceof DraftyError && isKnown(error.code)) {
-    const hint = hintOf(error);
+    // A command gives its hint itself, and its error lacks the fields that a hint is made of.
+    const hint = error instanceof CommandError ? undefined : hintOf(error);
     return {
       exitCode: EXIT_CODES[ENDS[error.code]],
       message: hint === undefined ? line : `${line}; ${hint}`,
@@ -137,13 +192,18 @@ export function endOfError(error: unknown): ErrorEnd {
       ...(isOfRequest(error) ? { outcome: error.mayHaveTakenEffect ? "unknown" : "not_done" } : {}),
     };
   }
-  if (error instanceof Error && "exitCode" in error && typeof error.exitCode === "number") {
-    return { exitCode: error.exitCode, message: line };
-  }
   if (error instanceof Deno.errors.NotCapable) {
-    return { exitCode: EXIT_CODES.internal, message: `a permission is missing: ${line}` };
+    return {
+      exitCode: EXIT_CODES.internal,
+      message: `a permission is missing: ${line}`,
+      code: "missingPermission",
+    };
   }
-  return { exitCode: EXIT_CODES.internal, message: `internal error, please report it: ${line}` };
+  return {
+    exitCode: EXIT_CODES.internal,
+    message: `internal error, please report it: ${line}`,
+    code: "internal",
+  };
 }
 
 function isKnown(code: string): code is ErrorCode {
@@ -160,7 +220,7 @@ export function sentenceOf({ exitCode, message, code, outcome }: ErrorEnd, isJso
   if (!isJson) return `drafty: ${message}\n`;
   return jsonLine({
     error: message,
-    ...(code === undefined ? {} : { code }),
+    code,
     exit_code: exitCode,
     ...(outcome === undefined ? {} : { outcome }),
   });

@@ -34,7 +34,7 @@ export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
   const hasAnswer = cluster.reports.length > 0;
   if (given.flags.has("json")) io.out(jsonLine({ sentences, nodes: nodesJson(cluster) }));
   else if (hasAnswer) io.out(sentences.map((sentence) => shownOn(io, sentence)).join(""));
-  if (!hasAnswer) throw new CommandError(EXIT_CODES.noAnswer, sentences.join(" "));
+  if (!hasAnswer) throw new CommandError("unreachable", sentences.join(" "));
   return EXIT_CODES.done;
 }
 

@@ -63,7 +63,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       ? `${count} of ${expected} pairs`
       : `${counted(count, "pair")}, and lacks ${counted(spacesAfter, "database")}`;
     throw new CommandError(
-      EXIT_CODES.io,
+      "incompleteFile",
       `${source} ends after ${lack}: what it has is imported; look for the whole file`,
     );
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { CommandError } from "./errors.ts";
 import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
 
 export interface CliIo {
@@ -37,16 +38,14 @@ export class ClosedPipe extends Error {
 }
 
 /** A file or a stream cannot be read or written. */
-export class IoError extends Error {
+export class IoError extends CommandError {
   override readonly name = "IoError";
-  /** The exit code for I/O errors. */
-  readonly exitCode = 6;
 
   constructor(what: string, cause: unknown, hint: string) {
     const said = cause instanceof Error ? cause.message : String(cause);
     // Deno would advise a flag of its own, which this program does not have.
     const reason = cause instanceof Deno.errors.NotCapable ? "this program may not open it" : said;
-    super(`${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
+    super("ioFailed", `${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
   }
 }
 

@@ -166,7 +166,7 @@ function optionsOf(given: Arguments): { options: NodeOptions; join: ServerAddres
   const parent = given.values.get("data") ?? config.storageDirectory;
   if (isOfOneNode(parent)) {
     throw new CommandError(
-      EXIT_CODES.dataDirectory,
+      "badDirectory",
       `${parent} is a node's own directory; name the one above it, for node ${node} keeps its data in DIR/${node}: ` +
         `--data ${directoryAbove(parent)}`,
     );

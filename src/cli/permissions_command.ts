@@ -24,7 +24,7 @@ export function runPermissions(given: Arguments, io: CliIo): number {
   // A shell would take it apart.
   const broken = flags.find((flag) => /\s/.test(flag));
   if (broken !== undefined) {
-    throw new CommandError(EXIT_CODES.configuration, `${broken} has a blank in a path; name paths without`);
+    throw new CommandError("badConfiguration", `${broken} has a blank in a path; name paths without`);
   }
   io.out(`${flags.join(" ")}\n`);
   return EXIT_CODES.done;

@@ -15,7 +15,7 @@ import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_asking.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
 import { type Request, requestOf } from "./client_request.ts";
 import { optionsOf } from "./command.ts";
-import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
+import { CommandError, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { nodeList } from "../explanation/phrases.ts";
@@ -183,7 +183,7 @@ export class PromptSession implements Disposable {
 }
 
 function interrupted(): CommandError {
-  return new CommandError(EXIT_CODES.noAnswer, "interrupted");
+  return new CommandError("interrupted", "interrupted");
 }
 
 function placeOf({ host, clientPort }: ClusterMember): ServerAddress {

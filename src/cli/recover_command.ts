@@ -40,7 +40,7 @@ export const runRecover = onDirectory("recover", async (path, given, io) => {
       io.out(whatItMeans(survivor, keptAs));
       const answer = io.ask(`To go on, type the name of the cluster, ${survivor.clusterId}: `);
       if (answer !== survivor.clusterId) {
-        throw new CommandError(EXIT_CODES.no, `${path} is not recovered, and nothing was changed`);
+        throw new CommandError("declined", `${path} is not recovered, and nothing was changed`);
       }
     }
     const clusterUid = crypto.getRandomValues(new Uint8Array(16)).toHex();
@@ -69,7 +69,7 @@ function lockOf(fileSystem: DenoFileSystem, path: string): { close(): void } {
     if (!(error instanceof FileSystemError)) throw error;
     if (error.code !== "locked") throw notDone(path, error.message);
     throw new CommandError(
-      EXIT_CODES.dataDirectory,
+      "directoryInUse",
       `data directory ${path} is in use (${error.detail}): stop the node first. While it runs, drafty explain says whether the others can be waited for`,
     );
   }
@@ -109,7 +109,7 @@ async function write(
 }
 
 function notDone(path: string, reason: string): CommandError {
-  return new CommandError(EXIT_CODES.io, `${path} is not recovered, and nothing was changed: ${reason}`);
+  return new CommandError("diskFailed", `${path} is not recovered, and nothing was changed: ${reason}`);
 }
 
 function requireEntries({ inspection: { path, lastIndex, damage: [damage] } }: Survivor): void {

@@ -47,14 +47,14 @@ export async function status(context: ActionContext): Promise<number> {
   if (!statuses.some(({ reachable }) => reachable)) {
     const addresses = context.targets.map(({ address }) => nameOf(address)).join(", ");
     throw new CommandError(
-      EXIT_CODES.noAnswer,
+      "unreachable",
       `cannot reach ${addresses}: start the nodes, or check the addresses`,
     );
   }
   const trouble = troubleNow();
   if (trouble === undefined) return EXIT_CODES.done;
   const after = wanted === undefined ? "" : ` after ${duration(timeoutMs)}`;
-  throw new CommandError(EXIT_CODES.noAnswer, `${trouble}${after}: drafty explain says why`);
+  throw new CommandError("notReady", `${trouble}${after}: drafty explain says why`);
 }
 
 async function ask({ targets, isForOne, credentials }: ActionContext, leftMs: number): Promise<NodeStatus[]> {

@@ -51,7 +51,7 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
   }
   const file = new TokenFile(given);
   if (file.grants.some((grant) => grant.name === name)) {
-    throw new CommandError(EXIT_CODES.no, `there is a token ${name} already; for a new one, remove it first`);
+    throw new CommandError("nameInUse", `there is a token ${name} already; for a new one, remove it first`);
   }
   const token = given.flags.has("certificate") ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
@@ -99,7 +99,7 @@ function remove(name: string, given: Arguments, io: CliIo): number {
   const at = blocks.findIndex((block) => parseTokenFile(block, file.path)[0]?.name === name);
   if (at < 0) {
     const known = file.grants.map((grant) => grant.name).join(", ") || "none";
-    throw new CommandError(EXIT_CODES.no, `there is no token ${name}; there are: ${known}`);
+    throw new CommandError("noSuchName", `there is no token ${name}; there are: ${known}`);
   }
   file.write(blocks.with(at, commentsAtEndOf(blocks[at] ?? "")).join("").replace(/\n{3,}/g, "\n\n"));
   io.out(given.flags.has("json") ? jsonLine({ ok: true, name }) : `removed ${name}\n`);

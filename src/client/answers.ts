@@ -6,6 +6,7 @@
 import type { ClientRequest, ClientResponse, ClientResponseOf, ReadMode } from "../../packraft/mod.ts";
 import type { Outcome } from "./connection.ts";
 import type { Attempt } from "./decisions.ts";
+import { BadAnswerError } from "./errors.ts";
 
 /** The response that answers each request. */
 const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
@@ -93,7 +94,7 @@ export function expected<Name extends ClientResponse["type"]>(
   name: Name,
 ): ClientResponseOf<Name> {
   if (response?.type !== name) {
-    throw new TypeError(`the node answered with ${response?.type}, not ${name}`);
+    throw new BadAnswerError(`the node answered with ${response?.type}, not ${name}`);
   }
   return response as ClientResponseOf<Name>;
 }

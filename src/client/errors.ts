@@ -21,6 +21,7 @@ export type ClientErrorCode =
   | "forbidden"
   | "notPermitted"
   | "badRequest"
+  | "badAnswer"
   | "refused"
   | "lockBusy"
   | "leaseLost"
@@ -186,6 +187,18 @@ export class RequestError extends ClientError {
   override readonly code = "badRequest";
   /** Who can do something about it. */
   override readonly fault = "caller";
+}
+
+/** A node gave an answer that does not fit the request: it has a bug, or is no node of drafty. */
+export class BadAnswerError extends ClientError {
+  /** Tells it from other errors where the class is not at hand. */
+  override readonly name = "BadAnswerError";
+  /** What is wrong, in one word for programs. */
+  override readonly code = "badAnswer";
+  /** Who can do something about it. */
+  override readonly fault = "program";
+  /** Always true: such an answer does not say what the node has done. */
+  override readonly mayHaveTakenEffect = true;
 }
 
 /** The store refused a write that it understood: a sum on a text, or a lease that has ended. Nothing was done. */

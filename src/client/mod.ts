@@ -10,6 +10,7 @@ export { tlsPlatform } from "./tls.ts";
 export type { CallOptions, DraftyClientOptions } from "./options.ts";
 export type { ClusterMember, ClusterMembers } from "./members.ts";
 export {
+  BadAnswerError,
   ClientClosedError,
   ClientError,
   type ClientErrorCode,

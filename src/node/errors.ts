@@ -5,7 +5,7 @@
  */
 import { DraftyError } from "../../packraft/mod.ts";
 
-export type NodeErrorCode = "unplacedNode" | "removed" | "internal";
+export type NodeErrorCode = "unplacedNode" | "removed" | "connectionClosed" | "internal";
 
 /** Nothing says to which cluster a node belongs. */
 export class UnknownNodeError extends DraftyError {
@@ -35,6 +35,13 @@ export class RemovedError extends DraftyError {
     this.node = node;
     this.index = index;
   }
+}
+
+/** Somebody wrote to a connection inside the process after one of its ends had closed it. */
+export class ConnectionClosedError extends DraftyError {
+  override readonly name = "ConnectionClosedError";
+  override readonly code = "connectionClosed";
+  override readonly fault = "caller";
 }
 
 /** Something happened that must never happen: a bug. */

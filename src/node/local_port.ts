@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ConnectionClosedError } from "./errors.ts";
 import type { AcceptFailure, ByteStream, Port, StreamUser, Timers } from "./platform.ts";
 
 /** Connections from this process count as connections from this machine. */
@@ -77,7 +78,9 @@ class LocalLink implements ByteStream {
       });
     },
     write: (bytes) => {
-      if (this.#isClosed) return Promise.reject(new Error("the node has closed the connection"));
+      if (this.#isClosed) {
+        return Promise.reject(new ConnectionClosedError("the node has closed the connection"));
+      }
       return new Promise((resolve) => {
         this.#clientWrite = { bytes, resolve };
         this.#toNode();
@@ -86,7 +89,9 @@ class LocalLink implements ByteStream {
     close: () => {
       const user = this.#user;
       this.close();
-      if (user !== undefined) this.#timers.soon(() => user.ended(new Error("the client has gone")));
+      if (user !== undefined) {
+        this.#timers.soon(() => user.ended(new ConnectionClosedError("the client has gone")));
+      }
     },
   };
 

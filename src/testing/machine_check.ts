@@ -7,6 +7,7 @@
  * @module
  */
 import type { StateMachine } from "../machine/mod.ts";
+import { MachineCheckError } from "./errors.ts";
 import { MACHINE_RULES } from "./machine_rules.ts";
 
 /** What a machine understands. */
@@ -28,18 +29,25 @@ const MAX_NOISE_BYTES = 40;
  * Checks a machine, and throws an error that names the rule which it breaks, and how.
  *
  * @param make makes a new one, in its first state, at each call
+ * @throws {MachineCheckError}
  */
 export function checkStateMachine(make: () => StateMachine, samples: MachineSamples): void {
   const { commands, questions, watched = questions, histories = 20 } = samples;
-  if (commands.length === 0) throw new RangeError("commands is empty; give some that change the state");
-  if (questions.length === 0) throw new RangeError("questions is empty; give some whose answers tell of it");
+  if (commands.length === 0) {
+    throw new MachineCheckError("noSamples", "commands is empty; give some that change the state");
+  }
+  if (questions.length === 0) {
+    throw new MachineCheckError("noSamples", "questions is empty; give some whose answers tell of it");
+  }
   for (let seed = 1; seed <= histories; seed++) {
     const trial = { make, questions, watched, commands: historyOf(commands, seed) };
     for (const { rule, problemOf } of MACHINE_RULES) {
       const problem = problemOf(trial);
       if (problem === undefined) continue;
-      throw new Error(
+      throw new MachineCheckError(
+        "brokenMachine",
         `the state machine "${make().name}" breaks its contract: ${rule}. In history ${seed}, ${problem}`,
+        rule,
       );
     }
   }

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { encodeMembership } from "../../packraft/mod.ts";
 import { onDirectory } from "../../src/cli/data_directory_argument.ts";
-import { CommandError } from "../../src/cli/errors.ts";
+import { CommandError, endOfError } from "../../src/cli/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { assertSpelling, run, SILENT_IO } from "./capture.ts";
 import { append, contentOf, directoryTest, flip } from "./node_directory.ts";
@@ -162,6 +162,6 @@ Deno.test("what the system refuses is told as that, and not as a bug", async () 
     });
     const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
     const error = await assertRejects(() => run(given, SILENT_IO), CommandError, advice);
-    assertEquals(error.exitCode, exitCode);
+    assertEquals(endOfError(error).exitCode, exitCode);
   }
 });

@@ -1,7 +1,8 @@
 import { assertEquals } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
-import { endOfError, ENDS, EXIT_CODES, sentenceOf } from "../../src/cli/errors.ts";
+import { CommandError, endOfError, ENDS, EXIT_CODES, sentenceOf, UsageError } from "../../src/cli/errors.ts";
 import { adviceOf } from "../../src/cli/hints.ts";
+import { IoError } from "../../src/cli/io.ts";
 import { NoLeaderError, OutcomeUnknownError, RefusedError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { RemovedError, UnknownNodeError } from "../../src/node/mod.ts";
@@ -42,6 +43,20 @@ Deno.test("a request that failed says to programs whether it may have changed so
   assertEquals(shown(new OutcomeUnknownError("who knows")).outcome, "unknown");
 });
 
+Deno.test("an error of the command line has a code too, and gets no second hint", () => {
+  const errors = [
+    new UsageError("say more"),
+    new CommandError("badConfiguration", "a blank in a path"),
+    new IoError("cannot read x", "gone", "name another"),
+  ];
+  assertEquals(errors.map(({ fault }) => fault), ["caller", "operator", "machine"]);
+  assertEquals(errors.map(endOfError), [
+    { exitCode: 2, code: "badUsage", message: "say more" },
+    { exitCode: 3, code: "badConfiguration", message: "a blank in a path" },
+    { exitCode: 6, code: "ioFailed", message: "cannot read x: gone; name another" },
+  ]);
+});
+
 Deno.test("an error that nobody has thought of is a bug, with one line and no stack", () => {
   class Unheard extends DraftyError {
     override readonly code = "toString"; // what every object has is no code either
@@ -51,6 +66,7 @@ Deno.test("an error that nobody has thought of is a bug, with one line and no st
     assertEquals(endOfError(error), {
       exitCode: EXIT_CODES.internal,
       message: "internal error, please report it: a b",
+      code: "internal",
     });
   }
 });

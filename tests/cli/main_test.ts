@@ -144,7 +144,7 @@ Deno.test("an error is JSON where --json was given, also one of the arguments", 
     const { exitCode, out, err } = await run(...args);
     assertEquals([exitCode, out], [2, ""]);
     const { error, ...rest } = JSON.parse(err);
-    assertEquals([typeof error, rest], ["string", { exit_code: 2 }]);
+    assertEquals([typeof error, rest], ["string", { code: "badUsage", exit_code: 2 }]);
   }
   // It is a value here, not an option.
   assertStringIncludes((await run("client", "get", "--", "--json", "x")).err, "drafty: ");

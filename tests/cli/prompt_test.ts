@@ -166,7 +166,7 @@ promptTest("a command can say whom to ask, and how, otherwise than the prompt", 
       here,
       '{"node":9,"role":"leader","leader":9}',
       here,
-      '{"error":"node 4 is not known; the members are nodes 1, 2 and 3","exit_code":2}',
+      '{"error":"node 4 is not known; the members are nodes 1, 2 and 3","code":"badUsage","exit_code":2}',
       here,
     ]);
     assertEquals(other.connectionCount, 1);

@@ -62,7 +62,7 @@ Deno.test("an error is that of all reads of the question, and of no other", asyn
 Deno.test("a read that is refused is refused alone", async () => {
   const reads = new JoinedReads((read) =>
     read.ranges.some(({ from }) => from[0] === 2)
-      ? Promise.reject(new Refusal(403, "not yours"))
+      ? Promise.reject(new Refusal("forbidden", "not yours"))
       : Promise.resolve(found(read))
   );
   const [first, second, third] = [1, 2, 3].map((start) => reads.read(readOf("a", start)));

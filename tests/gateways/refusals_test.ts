@@ -151,3 +151,16 @@ Deno.test("a body that breaks off, that is too long, or that does not come", asy
   assertEquals((await silent).status, 408);
   assertEquals(door.store.written, []);
 });
+
+Deno.test("a refusal has its code in a header, beside the headers of its own", async () => {
+  const door = new Door(accessWith({ secret: "write" }));
+  const responses = [
+    await door.respond("/", bytesOf(EXCHANGE)),
+    await door.respond("/no/such/path", null),
+    await door.respond("/", null, {}, { method: "GET" }),
+  ];
+  assertEquals(
+    responses.map(({ status, headers }) => [status, headers.get("drafty-error-code"), headers.get("allow")]),
+    [[401, "unauthenticated", null], [404, "noSuchPath", null], [405, "badMethod", "POST"]],
+  );
+});

@@ -1,8 +1,8 @@
 /** The suite that any state machine can be put through: it takes what is right, and names what is wrong with the rest. */
-import { assertThrows } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import type { CommandPlace, StateMachine, Subscription } from "../../src/machine/mod.ts";
-import { checkStateMachine } from "../../src/testing/mod.ts";
+import { checkStateMachine, MachineCheckError } from "../../src/testing/mod.ts";
 import { bytes } from "../kv/commands.ts";
 import { atomic, commandOf, mutation, questionOf, range } from "../kv/store_commands.ts";
 
@@ -287,20 +287,22 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
 
 for (const [rule, what, Machine] of BROKEN) {
   Deno.test(`checkStateMachine() names the rule that a machine breaks which ${what}`, () => {
-    const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), Error);
+    const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), MachineCheckError);
+    assertEquals([error.code, error.message.includes(`: ${error.rule}.`)], ["brokenMachine", true]);
     if (!rule.test(error.message)) throw new Error(`it says: ${error.message}`);
   });
 }
 
 Deno.test("checkStateMachine() wants samples: without any it would find nothing", () => {
-  assertThrows(
+  const { code, fault } = assertThrows(
     () => checkStateMachine(() => new Texts(), { ...SAMPLES, commands: [] }),
-    RangeError,
+    MachineCheckError,
     "commands is empty",
   );
+  assertEquals([code, fault], ["noSamples", "caller"]);
   assertThrows(
     () => checkStateMachine(() => new Texts(), { ...SAMPLES, questions: [] }),
-    RangeError,
+    MachineCheckError,
     "questions is empty",
   );
 });

@@ -260,20 +260,20 @@ tidyTest("no layer below the command line names a command or an option of it", (
 });
 
 tidyTest(
-  "every error that leaves a layer below the command line says its code, and whose fault it is",
+  "every error that leaves a layer says its code, and whose fault it is",
   () => {
-    const wrong = sourceFiles(["packraft", "src"]).filter(({ path }) =>
-      !["src/cli", "src/sim"].includes(layerOf(path))
-    ).flatMap(({ path, text }) =>
+    const wrong = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "src/sim").flatMap((
+      { path, text },
+    ) =>
       [...text.matchAll(/^export (?:abstract )?class (\w+) extends Error\b/gm)].map(([, name]) =>
         `${path}: ${name}`
       )
     );
     assertEquals(wrong.sort(), [
       "packraft/drafty_error.ts: DraftyError", // it is what the others extend
+      "src/cli/io.ts: ClosedPipe", // it ends a command without a word
       "src/client/node_socket.ts: HandshakeError",
       "src/console/commands.ts: ConsoleError", // these are caught in their own layer
-      "src/gateways/kv_connect/refusals.ts: Refusal",
       "src/gateways/kv_connect/store.ts: NotDoneError",
       "src/gateways/kv_connect/store.ts: UnknownOutcomeError",
       "src/gateways/page/visitor.ts: BadQuestion",

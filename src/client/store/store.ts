@@ -10,7 +10,7 @@ import {
   versionstampOf,
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
-import { RequestError } from "../errors.ts";
+import { BadAnswerError, RequestError } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
 import { AtomicOperation, LIFETIME, type Lifetime } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -239,7 +239,7 @@ export class DraftyStore implements AsyncDisposable {
 
   async #done(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
     const committed = await operation.commit(options);
-    if (!committed.ok) throw new TypeError("a write without checks failed one");
+    if (!committed.ok) throw new BadAnswerError("the node says that a check failed, but the write had none");
     return { version: committed.version };
   }
 }

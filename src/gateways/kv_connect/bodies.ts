@@ -40,7 +40,7 @@ export class BodyReader {
     if (byteCount > MAX_BODY_BYTES) throw tooLong();
     const maxBytes = MAX_BYTES_AT_ONCE - (byteCount > SHORT_BODY_BYTES ? RESERVED_BYTES : 0);
     if (this.#bytesAtOnce + byteCount > maxBytes) {
-      throw new Refusal(503, "too much is sent to this node at once; nothing was done");
+      throw new Refusal("overloaded", "too much is sent to this node at once; nothing was done");
     }
     this.#bytesAtOnce += byteCount;
     this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
@@ -56,7 +56,11 @@ export class BodyReader {
         resolve(bytes);
       }, (error) => {
         end();
-        reject(error instanceof Refusal ? error : new Refusal(400, "the body broke off; nothing was done"));
+        reject(
+          error instanceof Refusal
+            ? error
+            : new Refusal("badRequest", "the body broke off; nothing was done"),
+        );
       });
     });
   }
@@ -70,7 +74,7 @@ export class BodyReader {
     for (const coming of this.#coming) {
       if (++coming.sweeps < MAX_SWEEPS) continue;
       const limitS = MAX_SWEEPS * SWEEP_MS / 1_000;
-      coming.giveUp(new Refusal(408, `the body did not come within ${limitS} s; nothing was done`));
+      coming.giveUp(new Refusal("tooSlow", `the body did not come within ${limitS} s; nothing was done`));
     }
     this.#cancelSweep = this.#coming.size === 0
       ? undefined
@@ -90,5 +94,5 @@ async function bytesOf(body: ReadableStream<Uint8Array<ArrayBuffer>> | null): Pr
 }
 
 function tooLong(): Refusal {
-  return new Refusal(413, `the body has more than ${MAX_BODY_BYTES} bytes; nothing was done`);
+  return new Refusal("tooLong", `the body has more than ${MAX_BODY_BYTES} bytes; nothing was done`);
 }

@@ -130,6 +130,6 @@ async function told<Answer>(call: Promise<Answer>): Promise<Answer> {
 }
 
 function accessRefusalOf(error: unknown): Refusal | undefined {
-  if (error instanceof UnauthenticatedError) return new Refusal(401, error.message);
-  return error instanceof ForbiddenError ? new Refusal(403, error.message) : undefined;
+  if (error instanceof UnauthenticatedError) return new Refusal("unauthenticated", error.message);
+  return error instanceof ForbiddenError ? new Refusal("forbidden", error.message) : undefined;
 }

@@ -73,12 +73,16 @@ export class KvConnectGateway implements Databases {
     const path = pathOf(request.url);
     const route = this.#routeOf(path);
     if (route === undefined) {
-      throw new Refusal(404, 'there is nothing here; a database is at "/" or at "/db/NAME"');
+      throw new Refusal("noSuchPath", 'there is nothing here; a database is at "/" or at "/db/NAME"');
     }
     if (request.method !== "POST") {
-      throw new Refusal(405, "this is a database of drafty: open it with Deno.openKv and this address", {
-        allow: "POST",
-      });
+      throw new Refusal(
+        "badMethod",
+        "this is a database of drafty: open it with Deno.openKv and this address",
+        {
+          allow: "POST",
+        },
+      );
     }
     const { store, watches } = this.#visitors.visitorOf(request, peerHost);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
@@ -113,7 +117,10 @@ export class KvConnectGateway implements Databases {
     }
     // This answer makes Deno fetch the metadata again and then retry once.
     if (headers.get("x-denokv-database-id") !== this.#options.databaseId) {
-      throw new Refusal(401, "x-denokv-database-id is not that of this cluster; open the database again");
+      throw new Refusal(
+        "unauthenticated",
+        "x-denokv-database-id is not that of this cluster; open the database again",
+      );
     }
   }
 }

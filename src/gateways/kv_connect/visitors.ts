@@ -45,12 +45,12 @@ export class Visitors {
     }
     if (!callers.access.isOpen) {
       throw new Refusal(
-        401,
+        "unauthenticated",
         "the access token is not known here; set DENO_KV_ACCESS_TOKEN to one of this cluster",
       );
     }
     throw new Refusal(
-      401,
+      "unauthenticated",
       identity === undefined
         ? "this cluster has no tokens, and so the node serves its own machine only; give it some, and one to this client"
         : "there is no access token; set DENO_KV_ACCESS_TOKEN, here to anything",

@@ -42,7 +42,7 @@ export class Watches {
   async open(space: string, request: Uint8Array): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     const keys = checkWatch(decoded(WatchSchema, request)).keys.map(({ key }) => key);
     if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
-      throw new Refusal(503, "this node takes no more watches at the moment");
+      throw new Refusal("overloaded", "this node takes no more watches at the moment");
     }
     const shared = this.#sharedBy(space, keys);
     const body = new WatchBody(shared, this.#pace, this.#clock, () => this.#bodies.delete(body));
