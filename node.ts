@@ -14,7 +14,8 @@
 export { DraftyError, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/mod.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/console/mod.ts";
-export { startNode } from "./src/gateways/mod.ts";
+export type { ClusterAdviser, ClusterNotice } from "./src/explanation/advice.ts";
+export { type ServingOptions, startNode } from "./src/gateways/mod.ts";
 export type { CommandPlace, EntryPlace, LoggedTime, StateMachine, Subscription } from "./src/machine/mod.ts";
 export type {
   ElsewhereNotice,

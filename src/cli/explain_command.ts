@@ -12,6 +12,7 @@ import { targetsOf } from "./client_asking.ts";
 import { credentialsOf } from "./credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import { shownOn } from "./folding.ts";
+import { clusterAdviceOf } from "./hints.ts";
 import type { CliIo } from "./io.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
 import { durationMs, nodeNumber } from "./values.ts";
@@ -30,7 +31,9 @@ export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
   const cluster = await clusterReports(targets, { ...credentialsOf(given), platform, timeoutMs });
   if (node !== undefined) requireKnown(cluster, node);
 
-  const sentences = node === undefined ? explainCluster(cluster) : explainNode(cluster, node);
+  const sentences = node === undefined
+    ? explainCluster(cluster, clusterAdviceOf)
+    : explainNode(cluster, node, clusterAdviceOf);
   const hasAnswer = cluster.reports.length > 0;
   if (given.flags.has("json")) io.out(jsonLine({ sentences, nodes: nodesJson(cluster) }));
   else if (hasAnswer) io.out(sentences.map((sentence) => shownOn(io, sentence)).join(""));

@@ -7,6 +7,8 @@
 import type { DraftyError } from "../../packraft/drafty_error.ts";
 import type { NotNowError, RefusedError, RequestError, UnauthenticatedError } from "../client/errors.ts";
 import type { ConfigError } from "../config/errors.ts";
+import type { ClusterNotice } from "../explanation/advice.ts";
+import { forCount, nodeList } from "../explanation/phrases.ts";
 import type { ElsewhereNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
@@ -79,4 +81,23 @@ function hintOfRefusal(reason: string): string | undefined {
 /** The advice for a node that listens at another address than the one where the others look for it. */
 export function adviceOf({ node, listensAt, instead }: ElsewhereNotice): string {
   return `tell the others (drafty client move ${node} ${listensAt}), or start it with --listen ${instead}`;
+}
+
+/** The advice in the explanation of a cluster: in `drafty explain`, in the picture and on the page of a node. */
+export function clusterAdviceOf(notice: ClusterNotice): string {
+  switch (notice.code) {
+    case "learnerNotBegun":
+      return `start it with drafty --node ${notice.node} --join ${notice.joinAt}`;
+    case "notMember":
+      return `drafty client register ${notice.node} HOST:PEER:CLIENT makes it one`;
+    case "membersMoved":
+      return "start enough nodes where the members have them (--listen), " +
+        "then tell the others of one move after the other (drafty client move)";
+    case "copiesWait":
+      return `"drafty adopt" lets ${nodeList(notice.copied)} go on without ${
+        forCount(notice.away.length, "it", "them")
+      }`;
+    case "onlyStaleReads":
+      return "reads with --stale are served";
+  }
 }

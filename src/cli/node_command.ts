@@ -6,8 +6,8 @@
 import type { Configuration } from "../../packraft/mod.ts";
 import type { ServerAddress } from "../client/mod.ts";
 import { loadClusterConfig } from "../config/mod.ts";
-import { startNode } from "../gateways/mod.ts";
-import { hasPast, type NodeEnd, type NodeOptions, type RunningNode } from "../node/mod.ts";
+import { type ServingOptions, startNode } from "../gateways/mod.ts";
+import { hasPast, type NodeEnd, type RunningNode } from "../node/mod.ts";
 import { DenoFileSystem, type LineLog } from "../platform/deno/mod.ts";
 import { VERSION } from "../version.ts";
 import type { Arguments } from "./arguments.ts";
@@ -17,7 +17,7 @@ import { nodePlatform, trustingEnvironment } from "./client_tls.ts";
 import { isOfOneNode } from "./data_directory_argument.ts";
 import { type Credentials, credentialsOf } from "./credentials.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "./errors.ts";
-import { adviceOf } from "./hints.ts";
+import { adviceOf, clusterAdviceOf } from "./hints.ts";
 import { giveUpPermissions } from "./node_permissions.ts";
 import { membersToJoin } from "./joining.ts";
 import { nodeLogOf, Verbosity } from "./node_log.ts";
@@ -59,7 +59,7 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
 }
 
 async function runToItsEnd(
-  options: NodeOptions,
+  options: ServingOptions,
   join: ServerAddress | undefined,
   { credentials, log: beside, lines, signals, hasConsole, tokenFile }: {
     readonly credentials: Credentials;
@@ -119,7 +119,8 @@ async function runToItsEnd(
 /** Opens the console on this terminal. If it ends, the node goes on, unless the person wants to stop the node. */
 function attachConsole(
   running: RunningNode,
-  { node, config: { logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }: NodeOptions,
+  { node, config: { logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }:
+    ServingOptions,
   tokenFile: string | undefined,
   log: LogBesideConsole,
   stop: () => void,
@@ -146,7 +147,7 @@ function attachConsole(
 }
 
 /** The checked options in the form that a node takes, and the address to ask for the members. */
-function optionsOf(given: Arguments): { options: NodeOptions; join: ServerAddress | undefined } {
+function optionsOf(given: Arguments): { options: ServingOptions; join: ServerAddress | undefined } {
   const [extra] = given.positionals;
   if (extra !== undefined) {
     throw new UsageError(`unexpected "${extra}"; a command comes first: drafty ${extra}`);
@@ -181,6 +182,7 @@ function optionsOf(given: Arguments): { options: NodeOptions; join: ServerAddres
     ...(given.flags.has("polite") ? { isPolite: true } : {}),
     ...(given.flags.has("console") ? { hasConsole: true } : {}),
     advise: adviceOf,
+    adviseOnCluster: clusterAdviceOf,
     isNewCluster: given.flags.has("new-cluster"),
     isRejoining: given.flags.has("rejoin"),
   };

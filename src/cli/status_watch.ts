@@ -9,6 +9,7 @@ import { ClusterWatcher, type Picture } from "../picture/mod.ts";
 import { type NodeOrder, pictureLines } from "./character_picture.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
+import { clusterAdviceOf } from "./hints.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -29,6 +30,7 @@ export async function watchStatus(context: ActionContext): Promise<number> {
     ...credentials,
     targets,
     wallNow: Date.now,
+    advise: clusterAdviceOf,
   });
   try {
     if (io.terminal !== undefined && !isJson) return await showOn(io.terminal, watcher, io.isColourful);

@@ -10,6 +10,7 @@ import {
   NO_CONFIGURATION,
 } from "../../packraft/mod.ts";
 import { nameOf, type ServerAddress } from "../client/mod.ts";
+import { type ClusterAdviser, type ClusterNotice, plainAdviceOf } from "./advice.ts";
 import {
   type ClusterReports,
   type MissingNode,
@@ -41,8 +42,12 @@ export class ClusterView {
   readonly #missing: ReadonlyMap<number, string>;
   readonly #earlier: readonly NodeReport[];
   readonly #answeredAt: ReadonlyMap<number, ServerAddress>;
+  readonly #advise: ClusterAdviser | undefined;
 
-  constructor({ reports, earlier, answeredAt, unreachable, configured }: ClusterReports) {
+  constructor(
+    { reports, earlier, answeredAt, unreachable, configured }: ClusterReports,
+    advise?: ClusterAdviser,
+  ) {
     this.reports = reports;
     this.configured = configured;
     this.configuration = newestConfiguration(reports) ?? NO_CONFIGURATION;
@@ -53,6 +58,11 @@ export class ClusterView {
     this.#missing = new Map(unreachable.map((missing) => [missing.node ?? 0, shownMissing(missing)]));
     this.#earlier = earlier;
     this.#answeredAt = answeredAt;
+    this.#advise = advise;
+  }
+
+  adviceOn(notice: ClusterNotice): string {
+    return this.#advise?.(notice) ?? plainAdviceOf(notice);
   }
 
   reportOf(node: number): NodeReport | undefined {

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import type { ClusterAdviser } from "./advice.ts";
 import type { ClusterReports, NodeReport } from "./cluster_reports.ts";
 import { ClusterView, shownMissing } from "./cluster_view.ts";
 import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
@@ -16,8 +17,8 @@ import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./waiting_explanation.ts";
 
 /** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
-export function explainCluster(cluster: ClusterReports): string[] {
-  const view = new ClusterView(cluster);
+export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
+  const view = new ClusterView(cluster, advise);
   if (view.reports.length === 0) return [noAnswer(cluster)];
   const { leader } = view;
   const sentences = leader === undefined
@@ -32,8 +33,8 @@ export function explainCluster(cluster: ClusterReports): string[] {
 }
 
 /** Explains what one node does and why: first by its own report, then by that of the leader. */
-export function explainNode(cluster: ClusterReports, node: number): string[] {
-  const view = new ClusterView(cluster);
+export function explainNode(cluster: ClusterReports, node: number, advise?: ClusterAdviser): string[] {
+  const view = new ClusterView(cluster, advise);
   if (view.reports.length === 0) return [noAnswer(cluster)];
   const { leader } = view;
   const report = view.reportOf(node);

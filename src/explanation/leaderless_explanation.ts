@@ -32,7 +32,9 @@ export function explainNoLeader(view: ClusterView): string[] {
       .filter((report) => notBegun === undefined || !hasEmptyDisk(report))
       .flatMap((report) => explainOther(view, report)),
     ...adviseCopied(view),
-    ...isUncertain ? [] : ["writes and linearizable reads wait for a leader; reads with --stale are served"],
+    ...isUncertain
+      ? []
+      : [`writes and linearizable reads wait for a leader; ${view.adviceOn({ code: "onlyStaleReads" })}`],
   ];
 }
 
@@ -87,11 +89,9 @@ function adviseCopied(view: ClusterView): string[] {
   );
   const away = view.voters.filter((voter) => view.reportOf(voter) === undefined);
   if (copied.length === 0 || away.length === 0) return [];
+  const advice = view.adviceOn({ code: "copiesWait", copied: copied.map(({ node }) => node), away });
   return [
-    `start ${nodeList(away)}; if ${
-      forCount(away.length, "it is", "they are")
-    } gone for good, "drafty adopt" lets ` +
-    `${nodeList(copied.map(({ node }) => node))} go on without ${forCount(away.length, "it", "them")}`,
+    `start ${nodeList(away)}; if ${forCount(away.length, "it is", "they are")} gone for good, ${advice}`,
   ];
 }
 

@@ -48,9 +48,8 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
   const { id, role } = follower;
   if (role === "voter") return `node ${id} ${stateOf(view, leader, follower)}`;
   if (view.memberOf(id)?.admission === 0 && view.missingAt(id) !== undefined) {
-    return `node ${id} is a learner that has not begun yet: start it with drafty --node ${id} --join ${
-      placeOf(view, leader.node)
-    }`;
+    const advice = view.adviceOn({ code: "learnerNotBegun", node: id, joinAt: placeOf(view, leader.node) });
+    return `node ${id} is a learner that has not begun yet: ${advice}`;
   }
   return `node ${id} is a learner and ${stateOf(view, leader, follower)}; ` +
     "it becomes a voter by itself when it has caught up";
@@ -135,5 +134,5 @@ function explainStranger(view: ClusterView, node: number): string {
     return `node ${node} is in the configuration file, but is no member of the cluster`;
   }
   return `node ${node} runs (${reasonText(report)}), but is no member of the cluster: ` +
-    `drafty client register ${node} HOST:PEER:CLIENT makes it one`;
+    view.adviceOn({ code: "notMember", node });
 }

@@ -86,9 +86,6 @@ export function explainMoved(view: ClusterView, standing: readonly NodeReport[])
   return [
     `the members have ${listOf(old)}, and ${forCount(moved.length, "it answers", "they answer")} here at ${
       listOf(moved.map(({ place }) => place))
-    }: if ${
-      forCount(moved.length, "it has", "they have")
-    } moved, start enough nodes where the members have them (--listen), ` +
-    "then tell the others of one move after the other (drafty client move)",
+    }: if ${forCount(moved.length, "it has", "they have")} moved, ${view.adviceOn({ code: "membersMoved" })}`,
   ];
 }

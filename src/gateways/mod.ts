@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { startNode } from "./serving.ts";
+export { type ServingOptions, startNode } from "./serving.ts";

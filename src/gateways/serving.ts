@@ -15,6 +15,7 @@ import {
 import { listenErrorOf } from "../platform/deno/listen.ts";
 import { followedAccess, lineLog, startNode as startBareNode } from "../platform/deno/mod.ts";
 import { type ClientPlatform, nameOf, runtimePlatform, tlsPlatform } from "../client/mod.ts";
+import type { ClusterAdviser } from "../explanation/advice.ts";
 import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
 import { clusterStatuses } from "../explanation/node_status.ts";
 import type { AccessPolicy } from "../access/mod.ts";
@@ -35,13 +36,19 @@ import { pageOf } from "./page/mod.ts";
 
 type MemberAddress = RunningNode["address"];
 
+/** The options of a node and of its gateways. */
+export interface ServingOptions extends NodeOptions {
+  /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
+  readonly adviseOnCluster?: ClusterAdviser;
+}
+
 /**
  * Starts a node on this machine: recovers its log, then listens.
  *
  * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
  * corruption, and for a port that is in use
  */
-export async function startNode(options: NodeOptions): Promise<RunningNode> {
+export async function startNode(options: ServingOptions): Promise<RunningNode> {
   const log = options.log ?? lineLog();
   const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
   const { access, stop } = await followedAccess(options.config, tell);
@@ -56,7 +63,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
 }
 
 /** The options of a node that knows who may do what. */
-type OptionsWithAccess = NodeOptions & { readonly access: AccessPolicy };
+type OptionsWithAccess = ServingOptions & { readonly access: AccessPolicy };
 
 async function startWithDoors(
   options: OptionsWithAccess,
@@ -112,7 +119,11 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
       metrics,
     })
     : undefined;
-  const page = pageOf({ node: options.node, address: { host, port: clientPort } }, platform);
+  const page = pageOf(
+    { node: options.node, address: { host, port: clientPort } },
+    platform,
+    options.adviseOnCluster,
+  );
   let listener: HttpListener | undefined;
   const front = new FrontDoor({
     databases,

@@ -5,6 +5,7 @@
  * @module
  */
 import { nameOf } from "../client/mod.ts";
+import type { ClusterAdviser } from "../explanation/advice.ts";
 import { newestConfiguration, type NodeReport, type Target } from "../explanation/cluster_reports.ts";
 import { AskedNode, type AskingOptions } from "./asked_node.ts";
 import { pictureOf } from "./drawing.ts";
@@ -20,6 +21,8 @@ export interface ClusterWatcherOptions extends AskingOptions {
   readonly targets: readonly Target[];
   /** The time of day, in ms since 1970. */
   readonly wallNow: () => number;
+  /** The words for advice in the sentences of a picture. By default they name no command. */
+  readonly advise?: ClusterAdviser | undefined;
 }
 
 export class ClusterWatcher {
@@ -51,7 +54,7 @@ export class ClusterWatcher {
   }
 
   async #look(): Promise<Picture> {
-    const { platform, wallNow, targets } = this.#options;
+    const { platform, wallNow, targets, advise } = this.#options;
     if (this.#earlier.length === 0) {
       // During writes followers always lack the newest entries. Who lags is only seen a moment later.
       this.#earlier = reportsOf(await this.#ask());
@@ -63,7 +66,7 @@ export class ClusterWatcher {
       wallMs: wallNow(),
       configured: targets.flatMap(({ node }) => node ?? []),
       earlier: this.#earlier,
-    });
+    }, advise);
     this.#earlier = reportsOf(asked);
     return this.#last = picture;
   }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Member } from "../../packraft/mod.ts";
+import type { ClusterAdviser } from "../explanation/advice.ts";
 import { ClusterView, isLong, isSilent } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
@@ -31,7 +32,11 @@ export interface Moment {
   readonly earlier: readonly NodeReport[];
 }
 
-export function pictureOf(asked: readonly Asked[], { atMs, wallMs, configured, earlier }: Moment): Picture {
+export function pictureOf(
+  asked: readonly Asked[],
+  { atMs, wallMs, configured, earlier }: Moment,
+  advise?: ClusterAdviser,
+): Picture {
   const answers = new Map(
     asked.flatMap(({ answer }) => answer === undefined ? [] : [[answer.report.node, answer]]),
   );
@@ -68,7 +73,7 @@ export function pictureOf(asked: readonly Asked[], { atMs, wallMs, configured, e
     verdict: verdictOn(nodes, view.leader?.node ?? 0),
     leader: view.leader?.node ?? 0,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
-    sentences: explainCluster(cluster),
+    sentences: explainCluster(cluster, advise),
     nodes,
     deafness,
     paces: pacesOf([...answers.values()].map(({ sight }) => sight.paces), wallMs),

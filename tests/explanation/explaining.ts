@@ -2,6 +2,7 @@
  * Tests of what is said when nodes report this and that.
  */
 import { assertEquals } from "@std/assert";
+import { clusterAdviceOf } from "../../src/cli/hints.ts";
 import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
 import { explainCluster, explainNode } from "../../src/explanation/explanation.ts";
 import { cluster } from "./node_reports.ts";
@@ -13,7 +14,7 @@ export function explains(
 ): void {
   Deno.test(
     `explainCluster() explains ${situation}`,
-    () => assertEquals(explainCluster(cluster(reports)), sentences),
+    () => assertEquals(explainCluster(cluster(reports), clusterAdviceOf), sentences),
   );
 }
 
@@ -25,6 +26,6 @@ export function explainsNode(
 ): void {
   Deno.test(
     `explainNode(${node}) explains ${situation}`,
-    () => assertEquals(explainNode(cluster(reports), node), sentences),
+    () => assertEquals(explainNode(cluster(reports), node, clusterAdviceOf), sentences),
   );
 }

@@ -1,4 +1,5 @@
 import { assertEquals } from "@std/assert";
+import { clusterAdviceOf } from "../../src/cli/hints.ts";
 import { explainCluster } from "../../src/explanation/explanation.ts";
 import { explains } from "./explaining.ts";
 import { ASKING, cluster, missingNode, report, target, UNANSWERED, voters } from "./node_reports.ts";
@@ -134,7 +135,7 @@ Deno.test("explainCluster() tells where nodes look for others that have moved", 
     report(2, { leader: 0, configuration }),
   ];
   const answeredAt = new Map([[1, target(1).address], [2, { host: "127.0.0.1", port: 9902 }]]);
-  const sentences = explainCluster({ ...cluster(reports, [1, 2]), answeredAt });
+  const sentences = explainCluster({ ...cluster(reports, [1, 2]), answeredAt }, clusterAdviceOf);
   assertEquals(
     sentences[2],
     "The members have node 2 at 127.0.0.1:8002:9002, and it answers here at 127.0.0.1:9902: if it has moved, start " +
@@ -175,3 +176,19 @@ explains("too few nodes that may vote", [
 explains("a cluster of which no node answers", [], [
   "No node answers at 127.0.0.1:9001 (nothing listens there), 127.0.0.1:9002 (nothing listens there) and 127.0.0.1:9003 (nothing listens there): start the nodes, or check the addresses.",
 ]);
+
+Deno.test("explainCluster() names no command, unless the program gives its own words", () => {
+  const copies = cluster([report(1, COPIED), report(2, COPIED)]);
+  const plain = [
+    "Start node 3; if it is gone for good, nodes 1 and 2 can be adopted, to go on without it.",
+    "Writes and linearizable reads wait for a leader; stale reads are served.",
+  ];
+  assertEquals(explainCluster(copies).slice(-2), plain);
+  assertEquals(
+    explainCluster(copies, ({ code }) => code === "copiesWait" ? "call us" : undefined).slice(-2),
+    [
+      "Start node 3; if it is gone for good, call us.",
+      plain[1],
+    ],
+  );
+});

@@ -240,8 +240,8 @@ tidyTest("nothing banned is said", () => {
 const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
-/** The layers that speak to people with commands: an explanation says what to type. */
-const WITH_COMMANDS = ["src/cli", "src/sim", "src/explanation"];
+/** The layers that speak to people with commands. */
+const WITH_COMMANDS = ["src/cli", "src/sim"];
 /** The file that a cluster is described in is written for people with commands; a console takes some of its own. */
 const FOR_PEOPLE = ["src/config/default_cluster.ts"];
 

@@ -8,6 +8,7 @@
  */
 import { bearerTokenIn } from "../../access/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
+import type { ClusterAdviser } from "../../explanation/advice.ts";
 import type { Target } from "../../explanation/cluster_reports.ts";
 import { type Route, sentence } from "../http/mod.ts";
 import { actionRoutes } from "./action_routes.ts";
@@ -31,8 +32,8 @@ export interface Page {
 }
 
 /** @param self the node that has the page */
-export function pageOf(self: Target, platform: ClientPlatform): Page {
-  const watchers = new Watchers(self, platform);
+export function pageOf(self: Target, platform: ClientPlatform, advise?: ClusterAdviser): Page {
+  const watchers = new Watchers(self, platform, advise);
   const way = { self: self.address, platform };
   const routes: Route[] = [
     { path: "/", method: "GET", accepts: "text/html", audience: "anybody", answer: () => fileOf(PAGE) },

@@ -5,6 +5,7 @@
  * @module
  */
 import type { ClientPlatform } from "../../client/mod.ts";
+import type { ClusterAdviser } from "../../explanation/advice.ts";
 import type { Target } from "../../explanation/cluster_reports.ts";
 import { ClusterWatcher, type Picture } from "../../picture/mod.ts";
 
@@ -21,13 +22,15 @@ interface Entry {
 export class Watchers {
   readonly #self: Target;
   readonly #platform: ClientPlatform;
+  readonly #advise: ClusterAdviser | undefined;
   /** By the token; those who were asked last stand last. */
   readonly #entries = new Map<string, Entry>();
 
   /** @param self the node that has the page */
-  constructor(self: Target, platform: ClientPlatform) {
+  constructor(self: Target, platform: ClientPlatform, advise?: ClusterAdviser) {
     this.#self = self;
     this.#platform = platform;
+    this.#advise = advise;
   }
 
   look(token = ""): Promise<Picture> {
@@ -49,6 +52,7 @@ export class Watchers {
       targets: [this.#self],
       platform: this.#platform,
       wallNow: Date.now,
+      advise: this.#advise,
       ...(token === "" ? {} : { token }),
     });
   }
