@@ -45,6 +45,7 @@ const store: ConnectStore = {
 const gateway = new KvConnectGateway({
   storeFor: () => store,
   databaseId: await databaseIdOf("constant"),
+  bodyRoomBytes: 32 * 1024 * 1024,
   callers: new Callers(new AccessPolicy()),
   clock: systemClock,
 });

@@ -7,13 +7,14 @@
 import {
   type BareNode,
   type Log,
+  memorySharesOf,
   type NodeEnd,
   type NodeOptions,
   type RunningNode,
   TroubleLog,
 } from "../node/mod.ts";
 import { listenErrorOf } from "../platform/deno/listen.ts";
-import { followedAccess, lineLog, startNode as startBareNode } from "../platform/deno/mod.ts";
+import { followedAccess, lineLog, machineBytes, startNode as startBareNode } from "../platform/deno/mod.ts";
 import { type ClientPlatform, nameOf, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
 import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
@@ -115,6 +116,8 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
       callers,
       storeFor: (token) => new ClusterStore({ host, port: clientPort }, platform, token),
       databaseId: await databaseIdOf(options.config.clusterId),
+      // As much as half-sent frames get, but not the same bytes: stalled bodies must not close the other port.
+      bodyRoomBytes: memorySharesOf(options.config.limits.memoryBytes, machineBytes()).clientFrameBytes,
       clock: systemClock,
       metrics,
     })

@@ -18,6 +18,7 @@ testOnProcesses("a program sees no difference between Deno's own database and dr
   const gateway = new KvConnectGateway({
     storeFor: () => store,
     databaseId: DATABASE_ID,
+    bodyRoomBytes: 32 * 1024 * 1024,
     callers: new Callers(new AccessPolicy()),
     clock: systemClock,
   });

@@ -49,6 +49,7 @@ export class Door {
       callers: new Callers(access),
       storeFor: () => this.store,
       databaseId: DATABASE_ID,
+      bodyRoomBytes: 32 * 1024 * 1024,
       clock: this.clock,
     });
   }

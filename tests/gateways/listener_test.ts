@@ -32,6 +32,7 @@ testOnProcesses(
     const gateway = new KvConnectGateway({
       storeFor: () => store,
       databaseId: DATABASE_ID,
+      bodyRoomBytes: 32 * 1024 * 1024,
       callers: new Callers(new AccessPolicy()),
       clock: systemClock,
     });

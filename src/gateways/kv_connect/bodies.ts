@@ -8,10 +8,8 @@ import { Refusal } from "./refusals.ts";
 
 /** More than an atomic operation may have, so that the answer to a longer one can name the limit that it exceeds. */
 const MAX_BODY_BYTES = 2_000_000;
-/** The limit for all bodies that are being received together. */
-const MAX_BYTES_AT_ONCE = 64 * 1024 * 1024;
-/** Some of it is for short bodies only: a few long ones that stall must not stop every get. */
-const RESERVED_BYTES = 16 * 1024 * 1024;
+/** This part of the room is for short bodies only: a few long ones that stall must not stop every get. */
+const RESERVED_PART = 1 / 4;
 const SHORT_BODY_BYTES = 4 * 1024;
 /** One timer checks all bodies, at this interval. A timer for each would cost more than a short body does. */
 const SWEEP_MS = 5_000;
@@ -25,12 +23,15 @@ interface Coming {
 
 export class BodyReader {
   readonly #clock: Clock;
+  readonly #roomBytes: number;
   readonly #coming = new Set<Coming>();
   #bytesAtOnce = 0;
   #cancelSweep: (() => void) | undefined;
 
-  constructor(clock: Clock) {
+  /** @param roomBytes the limit for all bodies that are being received together */
+  constructor(clock: Clock, roomBytes: number) {
     this.#clock = clock;
+    this.#roomBytes = roomBytes;
   }
 
   read(request: Request): Promise<Uint8Array> {
@@ -38,7 +39,7 @@ export class BodyReader {
     // The size that the client gives, or else the greatest that a body can have.
     const byteCount = length === null ? MAX_BODY_BYTES : Number(length);
     if (byteCount > MAX_BODY_BYTES) throw tooLong();
-    const maxBytes = MAX_BYTES_AT_ONCE - (byteCount > SHORT_BODY_BYTES ? RESERVED_BYTES : 0);
+    const maxBytes = this.#roomBytes * (byteCount > SHORT_BODY_BYTES ? 1 - RESERVED_PART : 1);
     if (this.#bytesAtOnce + byteCount > maxBytes) {
       throw new Refusal("overloaded", "too much is sent to this node at once; nothing was done");
     }

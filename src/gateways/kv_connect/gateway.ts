@@ -23,6 +23,8 @@ const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 export interface KvConnectOptions extends VisitorsOptions {
   /** A UUID that is the same on every node of a cluster, for its whole life. */
   readonly databaseId: string;
+  /** The limit for all bodies that are being received together. */
+  readonly bodyRoomBytes: number;
   readonly metrics?: DatabaseMetrics;
 }
 
@@ -37,7 +39,7 @@ export class KvConnectGateway implements Databases {
   constructor(options: KvConnectOptions) {
     this.#options = options;
     this.#visitors = new Visitors(options);
-    this.#bodies = new BodyReader(options.clock);
+    this.#bodies = new BodyReader(options.clock, options.bodyRoomBytes);
   }
 
   hasPath(path: string): boolean {
