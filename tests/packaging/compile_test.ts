@@ -13,6 +13,11 @@ const ROOT = new URL("../../", import.meta.url);
 /** Any ELF file. */
 const STAND_IN = "/bin/true";
 const NPM_FOLDER = /^\.deno_compile_node_modules\/localhost\/((?:@[^/]+\/)?[^/]+)\//;
+/** What only tests need. The import graph cannot tell: it calls everything needed that `src` imports by mistake. */
+const TEST_PACKAGES = ["axe-core", "fast-check", "parse-prometheus-text-format", "playwright-core"];
+const TEST_MODULES = /^(tests|tools|bench|src\/testing)\//;
+/** The program needs other parts of this package, so its files are there anyway. */
+const TEST_IMPORTS = /deno-std[^/]*\/(assert|expect|testing)\//;
 
 interface Module {
   readonly specifier: string;
@@ -50,6 +55,15 @@ testOnProcesses(
 
       const packages = new Set(files.flatMap((path) => NPM_FOLDER.exec(path)?.[1] ?? []));
       assertEquals([...packages].toSorted(), packagesOf(needed, graph));
+
+      const imported = needed.flatMap(({ dependencies = [] }) =>
+        dependencies.flatMap(({ code }) => code?.specifier ?? [])
+      );
+      assertEquals([
+        ...TEST_PACKAGES.filter((name) => packages.has(name)),
+        ...ours.filter((path) => TEST_MODULES.test(path)),
+        ...imported.filter((specifier) => TEST_IMPORTS.test(specifier)),
+      ], []);
 
       assertEquals(metadata.entrypoint_key, "drafty.ts");
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>

@@ -30,8 +30,8 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
 
 testOnProcesses("whatever a program can import says what it is for", async () => {
   const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
-  const { output } = await deno("doc", "--lint", ...Object.values<string>(exports));
-  assertEquals(output.match(/^error.*\n.*/gm), null);
+  const { success, output } = await deno("doc", "--lint", ...Object.values<string>(exports));
+  assertEquals([success, output.match(/^error.*\n.*/gm)], [true, null], output);
 });
 
 async function deno(...args: string[]): Promise<{ success: boolean; output: string }> {
