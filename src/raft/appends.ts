@@ -9,8 +9,8 @@
  */
 import { currentAtMs } from "./ages.ts";
 import { hashIndexFor, moveHashIndex, noteVerdictSent } from "./divergence.ts";
+import { followMembers } from "./followers.ts";
 import { NO_ROUND, wantsAnswer } from "./heartbeats.ts";
-import { followMembers } from "./membership.ts";
 import { maySendEntries, noteSent, type Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";

@@ -7,8 +7,7 @@
  * its own term (the correction of 2015): without that, two leaders that do not know of each other's uncommitted changes
  * could end with majorities that do not meet.
  *
- * A new server begins as a learner. It gets everything and counts for nothing. The leader makes it a voter when it has
- * caught up, so the cluster never waits for a server that still has the whole log to load.
+ * A new server begins as a learner (`learners.ts`).
  *
  * An entry removes a server, too. A leader may remove itself: it goes on leading, without counting itself, until that
  * entry is committed. The leader keeps sending to removed servers for a while, so that they learn of it
@@ -16,19 +15,15 @@
  *
  * @module
  */
-import { memberOf, movedTo, votersOf } from "./configurations.ts";
+import { movedTo, votersOf } from "./configurations.ts";
+import { followMembers, isHeard } from "./followers.ts";
 import { LAST_NUMBER } from "./numbers.ts";
-import { newProgress, type Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { AddressBook, Member, MemberChange, NodeId, Obstacle } from "./types.ts";
 
 /** Seven, and one that takes the place of another. Each further member makes every write wait for more of them. */
 export const MAX_CLUSTER_MEMBERS = 8;
-/** How long one that has left is told so, in election timeouts. */
-const FAREWELL_TIMEOUTS = 10;
-
-// ------------------------------------------------------------------------------------------ changes
 
 /** An operator wants other members. */
 export function handleChangeMembers(state: ServerState, token: number, change: MemberChange): void {
@@ -128,12 +123,6 @@ function isOfUse(state: ServerState, leader: Leader, voter: NodeId): boolean {
   return isHeard(state, leader, voter) && matchIndex >= leader.termStartIndex;
 }
 
-/** Whether a member was heard from within the last election timeout. */
-export function isHeard(state: ServerState, leader: Leader, node: NodeId): boolean {
-  const heardMs = leader.progress.get(node)?.heardMs ?? -Infinity;
-  return state.nowMs - heardMs <= state.options.electionTimeoutMs.max;
-}
-
 /** The members after a change by the entry at `index`. */
 function changed(members: readonly Member[], change: MemberChange, index: number): Member[] {
   const others = members.filter(({ id }) => id !== change.id);
@@ -164,48 +153,4 @@ export function appendMembers(
 ): void {
   state.appendMembership({ hasAddresses, members });
   followMembers(state, leader);
-}
-
-/** Gives each member a progress, and drops those of removed members after a while. */
-export function followMembers(state: ServerState, leader: Leader): void {
-  const { members } = state.configuration;
-  for (const { id } of members) {
-    if (id === state.id) continue;
-    const progress = leader.progress.get(id);
-    if (progress === undefined || progress.leavesMs !== undefined) beginAnew(state, leader, id);
-  }
-  for (const [id, progress] of leader.progress) {
-    if (memberOf(state.configuration, id) !== undefined) continue;
-    progress.leavesMs ??= state.nowMs + FAREWELL_TIMEOUTS * state.options.electionTimeoutMs.max;
-    if (state.nowMs >= progress.leavesMs) leader.progress.delete(id);
-  }
-}
-
-/** Forgets what the leader knew of a follower, and believes no answer to an earlier request. */
-export function beginAnew(state: ServerState, leader: Leader, node: NodeId): void {
-  const { reads } = leader;
-  // The next heartbeat begins the round and carries its number: earlier answers have a lower one.
-  reads.round++;
-  leader.progress.set(node, newProgress(state.log.lastIndex, state.nowMs, reads.round));
-}
-
-// ----------------------------------------------------------------------------------------- learners
-
-/** Makes a learner a voter when it has caught up. Called when it has acknowledged something. */
-export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
-  const member = memberOf(state.configuration, node);
-  // A member that has begun under this leader gets its vote when it has an entry of the leader's term. A voter that
-  // cannot vote makes majorities larger and helps with none.
-  if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
-  const { matchIndex, catchUp: { upTo, beganMs } } = progress;
-  const roundMs = state.nowMs - beganMs;
-  if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, beganMs: state.nowMs };
-  if (!state.rules.isCaughtUp(matchIndex, upTo, roundMs, state.options.electionTimeoutMs.min)) return;
-  if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
-  const { members } = state.configuration;
-  appendMembers(
-    state,
-    leader,
-    members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
-  );
 }

@@ -5,7 +5,8 @@
  */
 import { memberOf } from "./configurations.ts";
 import { knowsLevels } from "./feature_levels.ts";
-import { appendMembers, beginAnew, isHeard, whyNotYet } from "./membership.ts";
+import { beginAnew, isHeard } from "./followers.ts";
+import { appendMembers, whyNotYet } from "./membership.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
 

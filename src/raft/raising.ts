@@ -4,7 +4,8 @@
  * @module
  */
 import { levelOf } from "./feature_levels.ts";
-import { isHeard, whyNotYet } from "./membership.ts";
+import { isHeard } from "./followers.ts";
+import { whyNotYet } from "./membership.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 

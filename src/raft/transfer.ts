@@ -9,7 +9,8 @@
  */
 import type { LeadershipRequest, TimeoutNowRequest } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
-import { isHeard, notMember } from "./membership.ts";
+import { isHeard } from "./followers.ts";
+import { notMember } from "./membership.ts";
 import { broadcastHeartbeat } from "./appends.ts";
 import type { Leader, LeaderTransfer } from "./role.ts";
 import type { ServerState } from "./state.ts";
