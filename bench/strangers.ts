@@ -197,9 +197,9 @@ export async function measureCrowd(count: number, port: PortName, seconds: numbe
   });
   await loadFor(seconds / 2, cluster); // until it is warm
   const stretches = [await stretch("before")];
-  const place = [host, { client: clientPort, peer: peerPort, http: httpPort }[port], count].map(String);
+  const target = [host, { client: clientPort, peer: peerPort, http: httpPort }[port], count].map(String);
   const crowd = new Deno.Command("nice", {
-    args: ["-n", "19", Deno.execPath(), "run", "-A", `${import.meta.dirname}/hostile_crowd.ts`, ...place],
+    args: ["-n", "19", Deno.execPath(), "run", "-A", `${import.meta.dirname}/hostile_crowd.ts`, ...target],
     stdin: "piped",
     stdout: "piped",
   }).spawn();

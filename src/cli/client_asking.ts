@@ -38,7 +38,7 @@ export function askingOf(
     /** Other nodes of the cluster. They are asked if the named ones do not answer. */
     readonly others?: readonly ServerAddress[];
     /** Where the cluster says that `node` is, as HOST:PORT. All else stays as the options say, TLS above all. */
-    readonly place?: string | undefined;
+    readonly nodeAddress?: string | undefined;
   },
 ): Asking {
   const timeout = given.values.get("timeout");
@@ -47,9 +47,12 @@ export function askingOf(
     : durationMs("timeout", timeout);
   const guid = given.values.get("guid");
   const clientId = guid === undefined ? undefined : guidBytes("guid", guid);
-  const { targets, readFrom, cluster, isPolite, platform } = more.place === undefined
+  const { targets, readFrom, cluster, isPolite, platform } = more.nodeAddress === undefined
     ? targetsOf(given, node)
-    : { ...targetsOf(given, undefined), targets: [{ node, address: serverAddress("server", more.place) }] };
+    : {
+      ...targetsOf(given, undefined),
+      targets: [{ node, address: serverAddress("server", more.nodeAddress) }],
+    };
   const named = targets.map((target) => target.address);
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
   const credentials = { ...credentialsOf(given), platform };

@@ -21,13 +21,13 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
 
   const { command, words, node } = await requestOf(given);
   const isJson = given.flags.has("json");
-  const place = node === undefined ? undefined : await addressOfNewcomer(given, node);
+  const nodeAddress = node === undefined ? undefined : await addressOfNewcomer(given, node);
   // Long commands tell themselves how far they are, or give the terminal to another program.
   using spinner = command.isLong === true ? undefined : new Spinner(io);
   const watchedIo = spinner?.io ?? io;
   let toldLeader: number | undefined;
   const asking: Asking = askingOf(given, node, {
-    place,
+    nodeAddress,
     timeoutMs: command.timeoutMs,
     isOneShot: command.isLong !== true,
     ...(isJson ? {} : {

@@ -116,11 +116,11 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   exposed: "configuration",
   foreignAddress: "configuration",
   noConfiguration: "configuration",
+  nodeWithoutCluster: "configuration",
   noSecretFile: "configuration",
   otherMembers: "configuration",
   portInUse: "configuration",
   unknownNode: "configuration",
-  unplacedNode: "configuration",
   // Errors of a data directory, and of its disk.
   badDirectory: "dataDirectory",
   directoryInUse: "dataDirectory",

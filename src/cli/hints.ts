@@ -36,7 +36,7 @@ export function hintOf(error: DraftyError): string | undefined {
       return "give the path of a cluster.toml, or leave --config out";
     case "badConfiguration":
       return hinted.field.endsWith("id_pin") ? "drafty client status shows them" : undefined;
-    case "unplacedNode":
+    case "nodeWithoutCluster":
       return `to add it to a running cluster: drafty client register ${hinted.node} HOST:PEER:CLIENT, then start it ` +
         "with --join HOST:CLIENT of another node";
     case "foreignAddress":

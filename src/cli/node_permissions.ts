@@ -29,7 +29,7 @@ export function permissionsOf(options: PermissionsOptions): string[] {
   // The directory above is opened, too: to make a new data directory in it durable.
   const readable = new Set([configPath, storageDirectory, ...secretsOfOwn]);
   return [
-    `--allow-net${placesOf(nodes, own)}`,
+    `--allow-net${netListOf(nodes, own)}`,
     `--allow-read=${[...readable].join(",")}`,
     `--allow-write=${own.map(({ id }) => `${storageDirectory}/${id}`).join(",")}`,
     `--allow-env=${VARIABLES.join(",")}`,
@@ -38,23 +38,23 @@ export function permissionsOf(options: PermissionsOptions): string[] {
 }
 
 /** Where the own nodes listen, and where they find the others. */
-function placesOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
+function netListOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): string {
   // Deno asks for the permission of an address, and nobody knows today which one a name will have tomorrow.
   if (!nodes.every(({ host, listen = host }) => isAddress(host) && isAddress(listen))) return "";
-  const places = [
+  const addresses = [
     ...nodes.flatMap((
       { host, peerPort, clientPort },
-    ) => [placeOf(host, peerPort), placeOf(host, clientPort)]),
+    ) => [addressOf(host, peerPort), addressOf(host, clientPort)]),
     ...own.flatMap(({ host, listen = host, peerPort, clientPort, httpPort }) =>
       [peerPort, clientPort, httpPort].filter((port) => port !== undefined).map((port) =>
-        placeOf(listen, port)
+        addressOf(listen, port)
       )
     ),
   ];
-  return `=${[...new Set(places)].join(",")}`;
+  return `=${[...new Set(addresses)].join(",")}`;
 }
 
-function placeOf(host: string, port: number): string {
+function addressOf(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 

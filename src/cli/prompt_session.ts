@@ -42,7 +42,7 @@ export class PromptSession implements Disposable {
   #asking: Asking;
   #members: readonly ClusterMember[] = [];
   /** The addresses that the client knows. */
-  #places: ReadonlySet<string> = new Set();
+  #addresses: ReadonlySet<string> = new Set();
   #running: Running | undefined;
   #watch: LeaderWatch | undefined;
 
@@ -123,19 +123,19 @@ export class PromptSession implements Disposable {
   }
 
   #open(): Asking {
-    const others = this.#members.map(placeOf);
+    const others = this.#members.map(addressOf);
     const asking = askingOf(this.#given, this.#node, {
       isOneShot: false,
       others,
       onRedirect: () => void this.#watch?.look(),
     });
-    this.#places = new Set([...asking.targets.map(({ address }) => address), ...others].map(nameOf));
+    this.#addresses = new Set([...asking.targets.map(({ address }) => address), ...others].map(nameOf));
     return asking;
   }
 
   /** The client that the commands share. It is replaced when members have addresses that it does not know. */
   #current(): Asking {
-    if (this.#members.every((member) => this.#places.has(nameOf(placeOf(member))))) return this.#asking;
+    if (this.#members.every((member) => this.#addresses.has(nameOf(addressOf(member))))) return this.#asking;
     this.client.close();
     return this.#asking = this.#open();
   }
@@ -165,20 +165,20 @@ export class PromptSession implements Disposable {
     const how = { timeoutMs: request.command.timeoutMs, isOneShot: true };
     if (isElsewhere) return askingOf(given, request.node, how);
     const node = request.node ?? this.#node;
-    if (node === undefined) return askingOf(given, node, { ...how, others: this.#members.map(placeOf) });
+    if (node === undefined) return askingOf(given, node, { ...how, others: this.#members.map(addressOf) });
     // The cluster knows its members and their addresses better than the configuration file.
-    const place = await this.#placeOf(node);
-    if (place !== undefined) return askingOf(given, node, { ...how, place });
+    const nodeAddress = await this.#addressOf(node);
+    if (nodeAddress !== undefined) return askingOf(given, node, { ...how, nodeAddress });
     if (!given.values.has("server")) return askingOf(given, node, how);
     const known = this.#members.map(({ id }) => id);
     throw new UsageError(`node ${node} is not known; the members are ${nodeList(known)}`);
   }
 
-  async #placeOf(node: number): Promise<string | undefined> {
+  async #addressOf(node: number): Promise<string | undefined> {
     const isNode = ({ id }: ClusterMember) => id === node;
     const known = this.#members.find(isNode) ??
       (await this.members(MEMBERS_LIMIT_MS).catch(() => [])).find(isNode);
-    return known && nameOf(placeOf(known));
+    return known && nameOf(addressOf(known));
   }
 }
 
@@ -186,6 +186,6 @@ function interrupted(): CommandError {
   return new CommandError("interrupted", "interrupted");
 }
 
-function placeOf({ host, clientPort }: ClusterMember): ServerAddress {
+function addressOf({ host, clientPort }: ClusterMember): ServerAddress {
   return { host, port: clientPort };
 }

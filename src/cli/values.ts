@@ -86,8 +86,8 @@ export function memberAddress(option: string, text: string): MemberAddress {
         "third one if it takes clients over HTTP",
     );
   }
-  const place = { host, peerPort, clientPort };
-  return httpPort === undefined ? place : { ...place, endpoints: [{ name: "http", port: httpPort }] };
+  const address = { host, peerPort, clientPort };
+  return httpPort === undefined ? address : { ...address, endpoints: [{ name: "http", port: httpPort }] };
 }
 
 /** The id of a member, given as an argument. */

@@ -70,8 +70,8 @@ export function nodePlatform(): ClientPlatform {
 }
 
 /** Deno uses this for TLS only: its own connections do not show the certificate of the other side. */
-const connectWithNode: ClientPlatform["connect"] = async (...place) => {
+const connectWithNode: ClientPlatform["connect"] = async (...args) => {
   // Imported here, because Deno loads it slowly.
   const { connectSocket } = await import("./node_socket.ts");
-  return await connectSocket(...place);
+  return await connectSocket(...args);
 };

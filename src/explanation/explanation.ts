@@ -53,8 +53,8 @@ export function explainNode(cluster: ClusterReports, node: number, advise?: Clus
 }
 
 function noAnswer({ unreachable }: ClusterReports): string {
-  const places = listOf(unreachable.map(shownMissing));
-  return `No node answers at ${places}: start the nodes, or check the addresses.`;
+  const addresses = listOf(unreachable.map(shownMissing));
+  return `No node answers at ${addresses}: start the nodes, or check the addresses.`;
 }
 
 /** Removes repeated sentences. */

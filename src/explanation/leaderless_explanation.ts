@@ -40,8 +40,8 @@ export function explainNoLeader(view: ClusterView): string[] {
 
 function explainMissing(view: ClusterView, missing: readonly number[]): string[] {
   if (missing.length === 0) return [];
-  const places = listOf(missing.map((node) => view.missingAt(node) ?? ""));
-  return [`${nodeList(missing)} ${forCount(missing.length, "does", "do")} not answer at ${places}`];
+  const addresses = listOf(missing.map((node) => view.missingAt(node) ?? ""));
+  return [`${nodeList(missing)} ${forCount(missing.length, "does", "do")} not answer at ${addresses}`];
 }
 
 /** Explains nodes that name a leader which does not answer. */

@@ -48,7 +48,11 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
   const { id, role } = follower;
   if (role === "voter") return `node ${id} ${stateOf(view, leader, follower)}`;
   if (view.memberOf(id)?.admission === 0 && view.missingAt(id) !== undefined) {
-    const advice = view.adviceOn({ code: "learnerNotBegun", node: id, joinAt: placeOf(view, leader.node) });
+    const advice = view.adviceOn({
+      code: "learnerNotBegun",
+      node: id,
+      joinAt: clientAddressOf(view, leader.node),
+    });
     return `node ${id} is a learner that has not begun yet: ${advice}`;
   }
   return `node ${id} is a learner and ${stateOf(view, leader, follower)}; ` +
@@ -56,24 +60,24 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
 }
 
 function stateOf(view: ClusterView, leader: NodeReport, follower: FollowerReport): string {
-  const place = view.missingAt(follower.id);
+  const address = view.missingAt(follower.id);
   const log = logOf(view, leader, follower, "has");
   const silence = duration(follower.silentMs);
   if (isUnheard(leader, follower)) {
-    const here = place === undefined ? "answers here, but" : `does not answer at ${place}, and`;
+    const here = address === undefined ? "answers here, but" : `does not answer at ${address}, and`;
     return `${here} node ${leader.node}, the leader, has not heard from it yet`;
   }
   if (isSilent(follower)) {
-    return place === undefined
+    return address === undefined
       ? `answers here, but node ${leader.node} has heard nothing from it for ${silence}, and looks for it at ${
         peerAddressOf(leader, follower.id)
       }; it ${log}`
-      : `has been silent for ${silence} and does not answer at ${place}; it ${log}`;
+      : `has been silent for ${silence} and does not answer at ${address}; it ${log}`;
   }
-  if (place === undefined) {
+  if (address === undefined) {
     return logOf(view, leader, follower, follower.role === "voter" ? "follows and has" : "has");
   }
-  return `does not answer at ${place}, but node ${leader.node} heard from it ${silence} ago; it ${log}`;
+  return `does not answer at ${address}, but node ${leader.node} heard from it ${silence} ago; it ${log}`;
 }
 
 /**
@@ -85,7 +89,7 @@ function isUnheard({ roleMs }: NodeReport, { matchIndex, silentMs }: FollowerRep
 }
 
 /** The address of a member as HOST:CLIENT. */
-function placeOf(view: ClusterView, node: number): string {
+function clientAddressOf(view: ClusterView, node: number): string {
   const member = view.memberOf(node);
   return member === undefined ? "HOST:CLIENT" : nameOf({ host: member.host, port: member.clientPort });
 }

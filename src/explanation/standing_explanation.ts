@@ -43,11 +43,11 @@ function answersTo(
     ? forCount(here.length, "it answers", "they answer")
     : `${nodeList(here)} ${forCount(here.length, "answers", "answer")}`;
   const them = forCount(here.length, "it", "them");
-  const places = listOf(here.map((id) => peerAddressOf(report, id)));
+  const addresses = listOf(here.map((id) => peerAddressOf(report, id)));
   // Another sentence covers the nodes that have moved.
   const advice = here.some((id) => view.strayedTo(id) !== undefined)
-    ? `: it looks for ${them} at ${places}`
-    : `: look at the network between the nodes (it looks for ${them} at ${places})`;
+    ? `: it looks for ${them} at ${addresses}`
+    : `: look at the network between the nodes (it looks for ${them} at ${addresses})`;
   const though = here.length > 0 ? `, though ${who} here${advice}` : "";
   return [
     ...granted.length === 0
@@ -76,8 +76,8 @@ function unheardBy(view: ClusterView, { votes, roleMs }: NodeReport): number[] {
 export function explainMoved(view: ClusterView, standing: readonly NodeReport[]): string[] {
   const unheard = new Set(standing.flatMap((report) => unheardBy(view, report)));
   const moved = view.configuration.members.flatMap((member) => {
-    const place = unheard.has(member.id) ? view.strayedTo(member.id) : undefined;
-    return place === undefined ? [] : [{ member, place }];
+    const address = unheard.has(member.id) ? view.strayedTo(member.id) : undefined;
+    return address === undefined ? [] : [{ member, address }];
   });
   if (moved.length === 0) return [];
   const old = moved.map(({ member: { id, host, peerPort, clientPort } }) =>
@@ -85,7 +85,7 @@ export function explainMoved(view: ClusterView, standing: readonly NodeReport[])
   );
   return [
     `the members have ${listOf(old)}, and ${forCount(moved.length, "it answers", "they answer")} here at ${
-      listOf(moved.map(({ place }) => place))
+      listOf(moved.map(({ address }) => address))
     }: if ${forCount(moved.length, "it has", "they have")} moved, ${view.adviceOn({ code: "membersMoved" })}`,
   ];
 }

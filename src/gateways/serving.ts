@@ -98,7 +98,7 @@ function hasDatabases({ machine }: NodeOptions): boolean {
 
 /** The program's options come first, then the file, then what the cluster knows of the node. */
 function httpPortOf({ address, config, node }: NodeOptions, known: MemberAddress): number | undefined {
-  const portIn = (place?: MemberAddress) => place?.endpoints?.find(({ name }) => name === "http")?.port;
+  const portIn = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
   return portIn(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? portIn(known);
 }
 

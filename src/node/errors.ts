@@ -5,12 +5,12 @@
  */
 import { DraftyError } from "../../packraft/mod.ts";
 
-export type NodeErrorCode = "unplacedNode" | "removed" | "connectionClosed" | "internal";
+export type NodeErrorCode = "nodeWithoutCluster" | "removed" | "connectionClosed" | "internal";
 
 /** Nothing says to which cluster a node belongs. */
 export class UnknownNodeError extends DraftyError {
   override readonly name = "UnknownNodeError";
-  override readonly code = "unplacedNode";
+  override readonly code = "nodeWithoutCluster";
   override readonly fault = "operator";
   readonly node: number;
 

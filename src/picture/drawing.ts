@@ -55,7 +55,7 @@ export function pictureOf(
     const member = view.memberOf(node);
     return {
       node,
-      ...placeOf(member, silent),
+      ...addressOf(member, silent),
       member: member?.role ?? null,
       silence: answer === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
       report: answer === undefined
@@ -102,7 +102,7 @@ function reportsOf(
   };
 }
 
-function placeOf(member: Member | undefined, target: Target | undefined) {
+function addressOf(member: Member | undefined, target: Target | undefined) {
   const { host = target?.address.host ?? "", peerPort = 0, clientPort = target?.address.port ?? 0 } =
     member ?? {};
   const httpPort = member?.endpoints?.find(({ name }) => name === "http")?.port ?? 0;

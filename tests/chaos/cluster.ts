@@ -77,7 +77,7 @@ export class TestCluster implements AsyncDisposable {
     }
   }
 
-  /** All that belong to it now: those of the beginning, and what was placed and taken out since. */
+  /** All that belong to it now: those of the beginning, and what was added and taken out since. */
   get nodes(): readonly NodeProcess[] {
     return this.#nodes;
   }
@@ -111,15 +111,15 @@ export class TestCluster implements AsyncDisposable {
    * A node that is started with `args` (`--join`, `--listen`), beside the others or in the place of the one with its id,
    * which must not run. Its configuration file is the one of the beginning. It does not run yet.
    */
-  place(address: NodeAddress, args: readonly string[]): NodeProcess {
+  nodeAt(address: NodeAddress, args: readonly string[]): NodeProcess {
     const { id } = address;
     if (this.#nodes.some((node) => node.id === id && node.isRunning)) {
       throw new Error(`node ${id} runs; end it before another is put in its place`);
     }
     const configPath = this.writeConfig(`node-${id}.toml`, this.#seenBy(id, this.config.nodes));
-    const placed = this.#processOf(address, configPath, args);
-    this.#nodes = [...this.#nodes.filter((node) => node.id !== id), placed].sort((a, b) => a.id - b.id);
-    return placed;
+    const added = this.#processOf(address, configPath, args);
+    this.#nodes = [...this.#nodes.filter((node) => node.id !== id), added].sort((a, b) => a.id - b.id);
+    return added;
   }
 
   /**

@@ -302,7 +302,7 @@ netTest(
 
 netTest("a number names a member, too, that came after the configuration was written", async (server) => {
   const later = new FakeServer(leader);
-  const [{ host, port }, place] = [server.address, later.address];
+  const [{ host, port }, laterAddress] = [server.address, later.address];
   const member = { role: "voter", life: 0, admission: 0 } as const;
   server.handler = (request) =>
     request.type !== "MembersRequest" ? errorResponse("noLeader") : {
@@ -315,7 +315,7 @@ netTest("a number names a member, too, that came after the configuration was wri
       term: 1,
       members: [
         { ...member, id: 1, host, peerPort: 1, clientPort: port },
-        { ...member, id: 4, host: place.host, peerPort: 2, clientPort: place.port },
+        { ...member, id: 4, host: laterAddress.host, peerPort: 2, clientPort: laterAddress.port },
       ],
     };
   const config = Deno.makeTempFileSync({ suffix: ".toml" });

@@ -106,13 +106,13 @@ directoryTest(
 );
 
 directoryTest("drafty log says who the members are since an entry that changes them", async (path) => {
-  const place = { host: "127.0.0.1", life: 0, admission: 0 } as const;
+  const common = { host: "127.0.0.1", life: 0, admission: 0 } as const;
   const data = encodeMembership({
     clusterUid: "",
     hasAddresses: false,
     members: [
-      { ...place, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
-      { ...place, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
+      { ...common, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
+      { ...common, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
     ],
   });
   append(path, { index: 32, term: 2, kind: "configuration", data });

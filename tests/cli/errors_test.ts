@@ -72,9 +72,9 @@ Deno.test("an error that nobody has thought of is a bug, with one line and no st
 });
 
 Deno.test("who runs a node that listens elsewhere is told both ways out", () => {
-  const place = { listensAt: "h:1:2", knownAt: "h:3:4", instead: "h:3:4" };
+  const addresses = { listensAt: "h:1:2", knownAt: "h:3:4", instead: "h:3:4" };
   assertEquals(
-    adviceOf({ code: "foundElsewhere", node: 2, ...place }),
+    adviceOf({ code: "foundElsewhere", node: 2, ...addresses }),
     "tell the others (drafty client move 2 h:1:2), or start it with --listen h:3:4",
   );
 });

@@ -15,7 +15,7 @@ const real = await permitted("net", "read", "write", "run");
 /** Nodes that answer with these reports, at addresses that the reports know; node 3 does not run. */
 async function withNodes(
   reportOf: (node: number) => NodeReport,
-  body: (places: { servers: FakeServer[]; config: string; missing: ServerAddress }) => Promise<void>,
+  body: (setting: { servers: FakeServer[]; config: string; missing: ServerAddress }) => Promise<void>,
 ): Promise<void> {
   const missing = refusingAddress();
   const servers: FakeServer[] = [];
@@ -52,7 +52,7 @@ function netTest(sentence: string, fn: () => Promise<void>): void {
 
 const SENTENCES = [
   "Node 1 leads term 3, for 2 min: it got 2 of 3 votes.",
-  "Node 3 has been silent for 5.0 s and does not answer at PLACE (nothing listens there); it lags by 7 entries: it has everything up to entry 50.",
+  "Node 3 has been silent for 5.0 s and does not answer at ADDRESS (nothing listens there); it lags by 7 entries: it has everything up to entry 50.",
   "Node 2 follows and has everything up to entry 57.",
 ];
 
@@ -74,7 +74,7 @@ netTest(
           ...SENTENCES,
           "Node 7 is in the configuration file, but is no member of the cluster.",
           "Nothing waits.\n",
-        ].join("\n").replace("PLACE", nameOf(missing)),
+        ].join("\n").replace("ADDRESS", nameOf(missing)),
       );
       for (const { requests } of servers) {
         // Once more after the wait for the others: what was told before it is old.
@@ -90,7 +90,7 @@ netTest(
       const address = servers[1]?.address ?? missing;
       const { exitCode, out } = await run("explain", "--server", nameOf(address), "--timeout", "1s");
       assertEquals(exitCode, 0);
-      assertEquals(out, [...SENTENCES, "Nothing waits.\n"].join("\n").replace("PLACE", nameOf(missing)));
+      assertEquals(out, [...SENTENCES, "Nothing waits.\n"].join("\n").replace("ADDRESS", nameOf(missing)));
       const one = await run("explain", "--server", nameOf(address), "--timeout", "1s", "--node", "2");
       assertStringIncludes(one.out, "Node 2 follows node 1 in term 3, and heard from it 12 ms ago.\n");
       const same = await run("client", "--server", nameOf(address), "--timeout", "1s", "explain", "2");
@@ -158,16 +158,16 @@ netTest(
 );
 
 netTest("explain exits with 8 when no node answers", async () => {
-  const place = nameOf(refusingAddress());
+  const address = nameOf(refusingAddress());
   const line =
-    `No node answers at ${place} (nothing listens there): start the nodes, or check the addresses.`;
-  const people = await run("explain", "--server", place, "--timeout", "1s");
+    `No node answers at ${address} (nothing listens there): start the nodes, or check the addresses.`;
+  const people = await run("explain", "--server", address, "--timeout", "1s");
   assertEquals(people, { exitCode: 8, out: "", err: `drafty: ${line}\n` });
-  const { exitCode, out } = await run("explain", "--server", place, "--timeout", "1s", "--json");
+  const { exitCode, out } = await run("explain", "--server", address, "--timeout", "1s", "--json");
   assertEquals(exitCode, 8);
   assertEquals(JSON.parse(out), {
     sentences: [line],
-    nodes: [{ node: null, reachable: false, address: place, silence: "refused" }],
+    nodes: [{ node: null, reachable: false, address: address, silence: "refused" }],
   });
 });
 

@@ -8,7 +8,7 @@ import { answerOf, leader, member, report, voters } from "../explanation/node_re
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
-interface Places {
+interface Setting {
   readonly config: string;
   /** Node 1, which leads. */
   readonly first: FakeServer;
@@ -18,7 +18,7 @@ interface Places {
  * The members are nodes 1 to 3: node 2 does not run, node 3 is a learner that the file does not know. The file has nodes
  * 6 and 7 too, which are no members, and of which node 7 runs.
  */
-function statusTest(sentence: string, body: (places: Places) => Promise<void>): void {
+function statusTest(sentence: string, body: (setting: Setting) => Promise<void>): void {
   Deno.test({
     name: named(sentence),
     ignore: !isAllowed,

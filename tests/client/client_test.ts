@@ -637,7 +637,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
   };
   const server = { host: "a", port: 1 };
   using client = new DraftyClient({ servers: [server], platform });
-  const place = { host: "b", peerPort: 1, clientPort: 2 };
+  const address = { host: "b", peerPort: 1, clientPort: 2 };
   // As a program in JavaScript may call it.
   const wrong = <T>(value: unknown) => value as T;
   const clientWith = (options: Record<string, unknown>) => () =>
@@ -652,10 +652,10 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
     [() => client.get("k", { timeoutMs: Infinity }), "timeoutMs is Infinity"],
     [() => client.data({ timeoutMs: NaN }), "timeoutMs is NaN"],
     [() => client.get("k", { signal: wrong("stop") }), "signal is a string; give an AbortSignal"],
-    [() => client.register(1.5, place), "id is 1.5; give a whole number from 1 to"],
-    [() => client.register(4, { ...place, host: "" }), 'host is ""; give a name or an IP address'],
+    [() => client.register(1.5, address), "id is 1.5; give a whole number from 1 to"],
+    [() => client.register(4, { ...address, host: "" }), 'host is ""; give a name or an IP address'],
     [
-      () => client.move(4, { ...place, peerPort: 65_536 }),
+      () => client.move(4, { ...address, peerPort: 65_536 }),
       "peerPort is 65536; give a whole number from 1 to",
     ],
     [() => client.deregister(-1), "id is -1; give a whole number from 1 to"],

@@ -176,7 +176,7 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       const { address } = shop.node(1);
       await shop.killAll();
       await other.killAll();
-      const moved = other.place(address, [
+      const moved = other.nodeAt(address, [
         "--listen",
         `${address.host}:${address.peerPort}:${address.clientPort}`,
       ]);

@@ -30,7 +30,7 @@ testOnProcesses(
   "a node that is to join waits while its seed is down, then until it is registered",
   async () => {
     await withNodesToStart(async (cluster) => {
-      const fourth = cluster.place(cluster.freshAddress(4), ["--join", seedOf(cluster)]);
+      const fourth = cluster.nodeAt(cluster.freshAddress(4), ["--join", seedOf(cluster)]);
       const hasSaid = (pattern: RegExp) =>
         eventually(`node 4 to say ${pattern}`, LIMIT_MS, () => fourth.countLogged(pattern) === 1);
       const started = fourth.start();
@@ -48,7 +48,7 @@ testOnProcesses(
 
 testOnProcesses("a node that is to join waits for the name of its seed", async () => {
   await withNodesToStart(async (cluster) => {
-    const fourth = cluster.place(cluster.freshAddress(4), ["--join", seedOf(cluster, "later.invalid")]);
+    const fourth = cluster.nodeAt(cluster.freshAddress(4), ["--join", seedOf(cluster, "later.invalid")]);
     const started = fourth.start().catch(() => "it was ended");
     await eventually(
       "node 4 to say that it waits",
@@ -65,7 +65,7 @@ testOnProcesses(
   "a new cluster whose later nodes are told to join the first begins all the same",
   async () => {
     await withNodesToStart(async (cluster) => {
-      for (const id of [2, 3]) cluster.place(cluster.node(id).address, ["--join", seedOf(cluster)]);
+      for (const id of [2, 3]) cluster.nodeAt(cluster.node(id).address, ["--join", seedOf(cluster)]);
       await cluster.startAll();
       await cluster.waitForLeader();
       // All of them stop, and are started in the same way: nobody leads until they have begun.

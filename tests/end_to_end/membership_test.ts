@@ -96,8 +96,8 @@ testOnProcesses(
       for (const id of [follower, leader]) {
         await cluster.node(id).terminate();
         const address = cluster.freshAddress(id);
-        const [here, before] = [placeOf(address), placeOf(cluster.node(id).address)];
-        await cluster.place(address, ["--listen", here]).start();
+        const [here, before] = [addressText(address), addressText(cluster.node(id).address)];
+        await cluster.nodeAt(address, ["--listen", here]).start();
         await eventually(
           `node ${id} to say where the cluster looks for it`,
           LIMIT_MS,
@@ -145,7 +145,7 @@ testOnProcesses(
       await Promise.all([1, 2].map((id) => cluster.waitUntilFollows(id)));
       await cluster.terminateAll();
       await cluster.node(1).start();
-      await cluster.place(address, ["--listen", placeOf(address)]).start();
+      await cluster.nodeAt(address, ["--listen", addressText(address)]).start();
       assertEquals(decoder.decode(await operator.get("key")), "after");
     });
   },
@@ -175,12 +175,12 @@ testOnProcesses(
       using operator = cluster.client();
       await operator.put("key", "value");
       const leader = await cluster.waitForLeader();
-      const early = cluster.place(cluster.freshAddress(4), ["--join", clientAddressOf(cluster, leader)]);
+      const early = cluster.nodeAt(cluster.freshAddress(4), ["--join", clientAddressOf(cluster, leader)]);
       const started = early.start();
       const waits =
         / node 4 is not a member yet \(the members are 1, 2, 3\).*client --server .* register 4 HOST:PEER:CLIENT$/;
       await eventually("node 4 to say that it waits", LIMIT_MS, () => early.countLogged(waits) > 0);
-      const registered = await drafty(cluster, leader, "register", "4", placeOf(early.address));
+      const registered = await drafty(cluster, leader, "register", "4", addressText(early.address));
       assertEquals(registered.code, 0, registered.output);
       assertMatch(registered.output, /node 4 is a learner now/);
       await started;
@@ -188,7 +188,7 @@ testOnProcesses(
       // The second one later, and through a follower.
       await operator.register(
         5,
-        cluster.place(cluster.freshAddress(5), [
+        cluster.nodeAt(cluster.freshAddress(5), [
           "--join",
           clientAddressOf(cluster, await someFollower(cluster)),
         ]).address,
@@ -256,7 +256,7 @@ async function writersOf(cluster: TestCluster): Promise<SteadyWriters> {
 /** Registers a node, starts it, and waits until it votes. */
 async function join(cluster: TestCluster, operator: DraftyClient, id: number): Promise<void> {
   const through = cluster.nodes[0]?.id ?? 0;
-  const node = cluster.place(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, through)]);
+  const node = cluster.nodeAt(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, through)]);
   await operator.register(id, node.address);
   await node.start();
   await untilVoter(cluster, operator, id);
@@ -339,6 +339,6 @@ function clientAddressOf(cluster: TestCluster, id: number): string {
   return `${host}:${clientPort}`;
 }
 
-function placeOf({ host, peerPort, clientPort }: NodeAddress): string {
+function addressText({ host, peerPort, clientPort }: NodeAddress): string {
   return `${host}:${peerPort}:${clientPort}`;
 }

@@ -18,7 +18,7 @@ interface Way {
   readonly noticed: RegExp;
 }
 
-const ANOTHER_PLACE = /copied or put back: its lock file is not the one/;
+const ANOTHER_LOCK_FILE = /copied or put back: its lock file is not the one/;
 const CHANGED_LATER = /copied or put back: .* was changed .* after the node wrote to it last/;
 
 const WAYS: readonly Way[] = [
@@ -28,7 +28,7 @@ const WAYS: readonly Way[] = [
       Deno.removeSync(directory, { recursive: true });
       command("cp", "-a", saved, directory);
     },
-    noticed: ANOTHER_PLACE,
+    noticed: ANOTHER_LOCK_FILE,
   },
   {
     name: "cp -a over it",
@@ -49,7 +49,7 @@ const WAYS: readonly Way[] = [
       command("tar", "-C", saved, "-cf", `${saved}.tar`, ".");
       command("tar", "-C", directory, "-xf", `${saved}.tar`);
     },
-    noticed: ANOTHER_PLACE,
+    noticed: ANOTHER_LOCK_FILE,
   },
   {
     name: "dd into the file of the log",
@@ -145,12 +145,12 @@ testOnProcesses(
       await cluster.waitUntilFollows(id);
       // What the others say reaches the one or the other.
       const second = cluster.beside(id, copied);
-      const places = [first, second].map(({ address }) => ({
+      const addresses = [first, second].map(({ address }) => ({
         hostname: address.host,
         port: address.peerPort,
       }));
       const links = cluster.links.filter(({ to }) => to === id);
-      for (const link of links) link.lead(...places);
+      for (const link of links) link.lead(...addresses);
       await second.start();
       try {
         await eventually("one of the two to end", 20_000, () => !second.isRunning || !first.isRunning);
@@ -160,7 +160,7 @@ testOnProcesses(
       } finally {
         await Promise.all([first.kill(), second.kill()]);
       }
-      for (const link of links) link.lead(...places.slice(0, 1));
+      for (const link of links) link.lead(...addresses.slice(0, 1));
       await first.start();
       await putNoted(client, acknowledged, "key", "two");
       await assertAllAgree(cluster, acknowledged);

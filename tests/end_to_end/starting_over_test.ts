@@ -133,7 +133,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     Deno.renameSync(`${cluster.dataDirectory}/2`, `${cluster.directory}/old-2`);
     const { host: secondHost, peerPort, clientPort: secondClientPort } = second.address;
     await client.register(2, { host: secondHost, peerPort, clientPort: secondClientPort });
-    const joining = cluster.place(second.address, ["--join", `${host}:${clientPort}`]);
+    const joining = cluster.nodeAt(second.address, ["--join", `${host}:${clientPort}`]);
     await joining.start();
     cluster.takeOut(3);
     await cluster.waitForEqualApplied();

@@ -4,7 +4,7 @@ import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import { Configurations, isNewer } from "../../src/raft/configurations.ts";
 import type { Entry } from "../../src/raft/mod.ts";
 import { membersOf, TestServer } from "./harness.ts";
-import { membersAt, membersEntry, placeOf, shown } from "./members.ts";
+import { addressOf, membersAt, membersEntry, shown } from "./members.ts";
 import { appendRequest, command, eventsOf, logOf, noop } from "./messages.ts";
 
 const VOTERS = [1, 2, 3];
@@ -43,7 +43,7 @@ Deno.test("configurations go with their entries from the end of the log, but nev
 
 Deno.test("when the log begins later, what was replaced before that is forgotten, and what counts there is not", () => {
   const all = configurations();
-  assertEquals(all.addressOf(1)?.peerPort, placeOf(1).peerPort, "it was a member not long ago");
+  assertEquals(all.addressOf(1)?.peerPort, addressOf(1).peerPort, "it was a member not long ago");
   all.compact(4);
   assertEquals([shown(all.committed(4)), shown(all.newest)], ["1 2 3 4", "2 3 4"]);
   assertEquals(shown(all.committed(1)), "1 2 3 4", "nothing older is known");

@@ -9,14 +9,14 @@ import type { Configuration, MemberAddress, MemberChange, NodeId } from "../../s
 import { membersOf } from "./harness.ts";
 
 /** Where {@linkcode membersOf} has a node. */
-export function placeOf(id: NodeId): MemberAddress {
+export function addressOf(id: NodeId): MemberAddress {
   const [member] = membersOf([id]).members;
   assert(member !== undefined);
   const { host, peerPort, clientPort } = member;
   return { host, peerPort, clientPort };
 }
 
-export function register(id: NodeId, address = placeOf(id)): MemberChange {
+export function register(id: NodeId, address = addressOf(id)): MemberChange {
   return { kind: "register", id, address };
 }
 

@@ -12,7 +12,7 @@ import {
   settledLeaderOf,
   TestServer,
 } from "./harness.ts";
-import { deregister, membersAt, membersEntry, move, placeOf, register, shown } from "./members.ts";
+import { addressOf, deregister, membersAt, membersEntry, move, register, shown } from "./members.ts";
 import { appendRequest, appendResponse, assertReady, eventsOf, noop, sentOf } from "./messages.ts";
 
 const VOTERS = [1, 2, 3];
@@ -89,11 +89,11 @@ Deno.test("a member goes by an entry, and moves by one: the id stays, the addres
   assertEquals(shown(leader.view.configuration), "1 3");
   acknowledge(leader, 3);
 
-  const place = { host: "elsewhere", peerPort: 1, clientPort: 2 };
-  leader.changeMembers(2, move(3, place));
+  const elsewhere = { host: "elsewhere", peerPort: 1, clientPort: 2 };
+  leader.changeMembers(2, move(3, elsewhere));
   assertEquals(leader.settle().accepted, [{ token: 2, index: 3, term: 2 }]);
   assertEquals(leader.view.configuration.members.find(({ id }) => id === 3), {
-    ...place,
+    ...elsewhere,
     id: 3,
     role: "voter",
     life: 0,
@@ -113,8 +113,8 @@ Deno.test("a moved member is still fed from where it was: nothing is sent twice"
 });
 
 Deno.test("a member is found where a committed configuration has it, or where its log has it and it listens", () => {
-  const [old, place] = [placeOf(2), { host: "elsewhere", peerPort: 1, clientPort: 2 }];
-  const isMoved = (member: Member) => member.id === 2 ? { ...member, ...place } : member;
+  const [old, elsewhere] = [addressOf(2), { host: "elsewhere", peerPort: 1, clientPort: 2 }];
+  const isMoved = (member: Member) => member.id === 2 ? { ...member, ...elsewhere } : member;
   const entries = [noop(1, 1), membersEntry(2, 1, VOTERS, [], isMoved)];
   const moved = new TestServer(2, VOTERS, { hardState: { currentTerm: 1, votedFor: 0 }, entries });
   const claimed = (listensAt: MemberAddress) => {
@@ -122,18 +122,22 @@ Deno.test("a member is found where a committed configuration has it, or where it
     return [address?.peerPort, index];
   };
   // After a restart nothing is known to be committed: that it listens there is what tells that the entry is right.
-  assertEquals(claimed(place), [place.peerPort, 2]);
+  assertEquals(claimed(elsewhere), [elsewhere.peerPort, 2]);
   assertEquals(
-    claimed({ ...place, clientPort: 9 }),
-    [place.peerPort, 2],
+    claimed({ ...elsewhere, clientPort: 9 }),
+    [elsewhere.peerPort, 2],
     "its peers do not ask for the other port",
   );
-  assertEquals(claimed({ ...place, host: "0.0.0.0" }), [place.peerPort, 2], "everywhere is there, too");
+  assertEquals(
+    claimed({ ...elsewhere, host: "0.0.0.0" }),
+    [elsewhere.peerPort, 2],
+    "everywhere is there, too",
+  );
   assertEquals(claimed(old), [old.peerPort, 0], "the entry may yet be replaced");
   moved.receiveDurably(1, appendRequest({ term: 1, prevLogIndex: 2, prevLogTerm: 1, leaderCommit: 2 }));
-  assertEquals(claimed(place), [place.peerPort, 2]);
+  assertEquals(claimed(elsewhere), [elsewhere.peerPort, 2]);
   // Nobody who knows better is to believe it: it may have missed its own move.
-  assertEquals(claimed(old), [place.peerPort, 0]);
+  assertEquals(claimed(old), [elsewhere.peerPort, 0]);
 });
 
 Deno.test("a change that makes no sense is refused before it reaches the log, with the reason and the way out", () => {
@@ -146,7 +150,7 @@ Deno.test("a change that makes no sense is refused before it reaches the log, wi
     ],
     [register(0), "0 is not an id; give a whole number from 1"],
     [
-      register(4, placeOf(2)),
+      register(4, addressOf(2)),
       "127.0.0.1:8002:9002 is taken: node 2 is at 127.0.0.1:8002:9002; give other ports",
     ],
     [
@@ -173,8 +177,11 @@ Deno.test("a change that makes no sense is refused before it reaches the log, wi
     ),
     [deregister(4), "node 4 is not a member; the members are 1, 2, 3"],
     [move(4, at(5)), "node 4 is not a member; the members are 1, 2, 3"],
-    [move(2, placeOf(2)), "node 2 is at 127.0.0.1:8002:9002 already"],
-    [move(2, placeOf(3)), "127.0.0.1:8003:9003 is taken: node 3 is at 127.0.0.1:8003:9003; give other ports"],
+    [move(2, addressOf(2)), "node 2 is at 127.0.0.1:8002:9002 already"],
+    [
+      move(2, addressOf(3)),
+      "127.0.0.1:8003:9003 is taken: node 3 is at 127.0.0.1:8003:9003; give other ports",
+    ],
     [
       move(2, { ...at(5, "::1"), clientPort: 5 }),
       "[::1]:5:5 is not an address; give HOST:PEER:CLIENT with two different ports",
@@ -190,7 +197,7 @@ Deno.test("a change that makes no sense is refused before it reaches the log, wi
 
 Deno.test("a member may keep one of its ports when it moves", () => {
   const leader = settledLeader();
-  const { clientPort, host } = placeOf(2);
+  const { clientPort, host } = addressOf(2);
   assertEquals(refusal(leader, move(2, { host, clientPort, peerPort: 77 })), undefined);
 });
 
@@ -221,7 +228,7 @@ Deno.test("a server that does not lead refuses changes", () => {
 Deno.test("section 6: one change at a time: the next is refused until the last is committed", () => {
   const leader = settledLeader();
   assertEquals(refusal(leader, register(4)), undefined);
-  for (const change of [register(5), deregister(2), move(2, { ...placeOf(2), host: "new" })]) {
+  for (const change of [register(5), deregister(2), move(2, { ...addressOf(2), host: "new" })]) {
     assertEquals(refusal(leader, change), "busy: the change of entry 2 is not committed yet");
   }
   acknowledge(leader, 4);

@@ -8,7 +8,7 @@ import type { MemberChange, NodeId, RaftView, Rules } from "../../src/raft/mod.t
 import { TestCluster } from "./cluster.ts";
 import { seededRandom, type TestServer } from "./harness.ts";
 import { Invariants } from "./invariants.ts";
-import { placeOf, shown } from "./members.ts";
+import { addressOf, shown } from "./members.ts";
 
 /** One thing that happens; the numbers choose to whom and how much, modulo what there is. */
 export interface Action {
@@ -176,8 +176,8 @@ export class World {
 
   #changeOf(kind: MemberChange["kind"], id: NodeId): MemberChange {
     if (kind === "deregister") return { kind, id };
-    const place = placeOf(id);
-    return { kind, id, address: kind === "register" ? place : { ...place, host: `host${this.#token}` } };
+    const address = addressOf(id);
+    return { kind, id, address: kind === "register" ? address : { ...address, host: `host${this.#token}` } };
   }
 
   #turn(server: TestServer): void {

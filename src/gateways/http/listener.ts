@@ -20,7 +20,7 @@ export interface HttpService {
   close(): void;
 }
 
-/** The place to listen at. By default the limits are those of a configuration that says nothing of them. */
+/** The address to listen at. By default the limits are those of a configuration that says nothing of them. */
 export type HttpListenerOptions =
   & Pick<HttpConnectionsOptions, "hostname" | "port">
   & Partial<Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate">>;

@@ -2,16 +2,16 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../src/cli/errors.ts";
 import { memberAddress } from "../../src/cli/values.ts";
 
-Deno.test("memberPlace() takes a host with the ports for nodes and clients, and maybe one for HTTP", () => {
-  const place = { host: "::1", peerPort: 8004, clientPort: 9004 };
-  assertEquals(memberAddress("--listen", "[::1]:8004:9004"), place);
+Deno.test("memberAddress() takes a host with the ports for nodes and clients, and maybe one for HTTP", () => {
+  const address = { host: "::1", peerPort: 8004, clientPort: 9004 };
+  assertEquals(memberAddress("--listen", "[::1]:8004:9004"), address);
   assertEquals(memberAddress("--listen", "[::1]:8004:9004:9104"), {
-    ...place,
+    ...address,
     endpoints: [{ name: "http", port: 9104 }],
   });
 });
 
-Deno.test("memberPlace() refuses too few ports, too many, and one for two things", () => {
+Deno.test("memberAddress() refuses too few ports, too many, and one for two things", () => {
   for (
     const text of [
       "h:1",
