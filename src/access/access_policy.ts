@@ -7,7 +7,7 @@
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
-import type { Identity, Place } from "./identity.ts";
+import type { Identity, Scope } from "./identity.ts";
 import { type Lack, lackFor, type PairsOfLease } from "./request_rights.ts";
 
 /** What somebody shows of himself. */
@@ -31,9 +31,9 @@ export interface AccessRefusal {
 }
 
 /** Everybody, where nobody has to say who he is. */
-export const ANYBODY: Identity = { name: "anybody", role: "admin", places: "everywhere" };
+export const ANYBODY: Identity = { name: "anybody", role: "admin", scopes: "everywhere" };
 /** The process that the node runs in. It has the node's data and keys anyway. */
-export const OWN_PROCESS: Identity = { name: "the node's own process", role: "admin", places: "everywhere" };
+export const OWN_PROCESS: Identity = { name: "the node's own process", role: "admin", scopes: "everywhere" };
 
 export type Sha256 = (text: string) => Uint8Array;
 
@@ -115,11 +115,11 @@ export const UNAUTHENTICATED: AccessRefusal = {
   message: "this cluster serves only those whom it knows, and there was no token, or none that it knows",
 };
 
-/** The refusal for an identity that lacks a role or a place. */
-export function forbidden({ name, role, places }: Identity, lack: Lack): AccessRefusal {
+/** The refusal for an identity that lacks a role or a scope. */
+export function forbidden({ name, role, scopes }: Identity, lack: Lack): AccessRefusal {
   const message = lack.lacks === "role"
     ? `${name} has the role ${role}, and this needs ${lack.needed}`
-    : `${name} may only use ${places === "everywhere" ? "everything" : textOfAll(places)}`;
+    : `${name} may only use ${scopes === "everywhere" ? "everything" : textOfAll(scopes)}`;
   return { code: "forbidden", message };
 }
 
@@ -135,14 +135,14 @@ function isSameHash(known: Uint8Array, given: Uint8Array): boolean {
 const decoder = new TextDecoder();
 
 /** The message of a response has at most 1,024 bytes, and a character takes up to three. */
-const MAX_PLACES_LENGTH = 300;
+const MAX_SCOPES_LENGTH = 300;
 
-function textOfAll(places: readonly Place[]): string {
-  const text = places.map(textOf).join(", ");
-  return text.length <= MAX_PLACES_LENGTH ? text : "the keys that the token file names for it";
+function textOfAll(scopes: readonly Scope[]): string {
+  const text = scopes.map(textOf).join(", ");
+  return text.length <= MAX_SCOPES_LENGTH ? text : "the keys that the token file names for it";
 }
 
-function textOf({ space, prefix }: Place): string {
+function textOf({ space, prefix }: Scope): string {
   const where = space === "" ? "plain keys" : `the database ${space}`;
   if (prefix.length === 0) return where;
   const isText = prefix.every((byte) => byte >= 0x20 && byte < 0x7f);
@@ -154,7 +154,7 @@ function areEqual(a: Grant, b: Grant): boolean {
   return textOfGrant(a) === textOfGrant(b);
 }
 
-function textOfGrant({ name, role, places, tokenHash }: Grant): string {
-  const where = places === "everywhere" ? places : places.map(({ space, prefix }) => [space, prefix.toHex()]);
+function textOfGrant({ name, role, scopes, tokenHash }: Grant): string {
+  const where = scopes === "everywhere" ? scopes : scopes.map(({ space, prefix }) => [space, prefix.toHex()]);
   return JSON.stringify([name, role, where, tokenHash?.toHex()]);
 }

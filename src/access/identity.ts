@@ -16,7 +16,7 @@ export const ROLES = ["read", "write", "admin"] as const;
 export type Role = typeof ROLES[number];
 
 /** All keys of a space that begin with a prefix. */
-export interface Place {
+export interface Scope {
   /** "" for plain keys, else the name of a database. */
   readonly space: string;
   /** Empty for all keys of the space. */
@@ -27,7 +27,7 @@ export interface Identity {
   readonly name: string;
   readonly role: Role;
   /** An admin is admin everywhere. */
-  readonly places: "everywhere" | readonly Place[];
+  readonly scopes: "everywhere" | readonly Scope[];
 }
 
 /** Keys of a space: from `from` to the one before `before`; empty ones are no bounds. */
@@ -43,21 +43,21 @@ export function hasRole({ role }: Identity, wanted: Role): boolean {
   return RANKS[role] >= RANKS[wanted];
 }
 
-/** Whether the places of an identity hold this key. */
-export function holdsKey({ places }: Identity, space: string, key: Uint8Array): boolean {
-  if (places === "everywhere") return true;
-  return places.some((place) => {
-    const prefix = prefixIn(place, space);
+/** Whether the scopes of an identity hold this key. */
+export function holdsKey({ scopes }: Identity, space: string, key: Uint8Array): boolean {
+  if (scopes === "everywhere") return true;
+  return scopes.some((scope) => {
+    const prefix = prefixIn(scope, space);
     return prefix !== undefined && startsWith(key, prefix) &&
       !(endsWithPart(space, prefix) && key[prefix.length] === ESCAPED);
   });
 }
 
-/** Whether one of the places holds every key that this range could have. */
-export function holdsRange({ places }: Identity, space: string, { from, before }: KeyRange): boolean {
-  if (places === "everywhere") return true;
-  return places.some((place) => {
-    const prefix = prefixIn(place, space);
+/** Whether one of the scopes holds every key that this range could have. */
+export function holdsRange({ scopes }: Identity, space: string, { from, before }: KeyRange): boolean {
+  if (scopes === "everywhere") return true;
+  return scopes.some((scope) => {
+    const prefix = prefixIn(scope, space);
     if (prefix === undefined || !startsWith(from, prefix)) return false;
     const end = endsWithPart(space, prefix) ? prefixRangeOf(prefix).before : afterAllWith(prefix);
     return end.length === 0 || (before.length > 0 && compareBytes(before, end) <= 0);
@@ -67,8 +67,8 @@ export function holdsRange({ places }: Identity, space: string, { from, before }
 /** The whole of a space. */
 export const ALL_KEYS: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 
-/** The part of a space that belongs to a place; undefined if none does. */
-function prefixIn({ space, prefix }: Place, wanted: string): Uint8Array | undefined {
+/** The part of a space that belongs to a scope; undefined if none does. */
+function prefixIn({ space, prefix }: Scope, wanted: string): Uint8Array | undefined {
   if (space === wanted) return prefix;
   // Whoever may write a plain key may take the lock of that name.
   return space === "" && wanted === LOCK_DATABASE ? startOfText(prefix) : undefined;

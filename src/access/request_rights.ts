@@ -1,7 +1,7 @@
 /**
- * What a request of packraft needs: a role, and places that hold all its keys.
+ * What a request of packraft needs: a role, and scopes that hold all its keys.
  *
- * Commands and questions of the store are read only for those who are limited to some places. What cannot be read, as
+ * Commands and questions of the store are read only for those who are limited to some scopes. What cannot be read, as
  * it comes from a later version or belongs to another state machine, is only for those who are not.
  *
  * @module
@@ -43,8 +43,8 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   ConsoleRequest: "admin",
 };
 
-/** Why a request is refused: the role is too low, or some of its keys are in no place of the identity. */
-export type Lack = { readonly lacks: "role"; readonly needed: Role } | { readonly lacks: "place" };
+/** Why a request is refused: the role is too low, or some of its keys are in no scope of the identity. */
+export type Lack = { readonly lacks: "role"; readonly needed: Role } | { readonly lacks: "scope" };
 
 /** A key that goes when a lease ends. */
 export interface LeasedKey {
@@ -66,8 +66,8 @@ export function lackFor(
 ): Lack | undefined {
   const needed = ROLE_FOR[request.type];
   if (!hasRole(identity, needed)) return { lacks: "role", needed };
-  if (identity.places === "everywhere" || holdsAllOf(identity, request, pairsOfLease)) return undefined;
-  return { lacks: "place" };
+  if (identity.scopes === "everywhere" || holdsAllOf(identity, request, pairsOfLease)) return undefined;
+  return { lacks: "scope" };
 }
 
 function holdsAllOf(
@@ -144,7 +144,7 @@ function holdsQuestion(identity: Identity, question: Uint8Array): boolean {
 }
 
 /**
- * The number of a lease can be guessed. So who is limited to places may use one only if nothing else goes with it: to end
+ * The number of a lease can be guessed. So who is limited to scopes may use one only if nothing else goes with it: to end
  * it would remove what others have set.
  */
 function holdsLease(identity: Identity, pairs: Iterable<LeasedKey>): boolean {
@@ -153,7 +153,7 @@ function holdsLease(identity: Identity, pairs: Iterable<LeasedKey>): boolean {
   return true;
 }
 
-/** Whether the places of an identity hold every key that an atomic checks or changes, and what its leases hold. */
+/** Whether the scopes of an identity hold every key that an atomic checks or changes, and what its leases hold. */
 function holdsAtomic(
   identity: Identity,
   { space, checks, mutations }: Atomic,

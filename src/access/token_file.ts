@@ -6,11 +6,11 @@
  * name = "shop"
  * role = "write"
  * sha256 = "64 hex digits"
- * places = [{ prefix = "shop/" }, { space = "default", prefix = ["orders"] }]
+ * scopes = [{ prefix = "shop/" }, { space = "default", prefix = ["orders"] }]
  * ```
  *
- * Without `places` a token is for everything. A place without `space` means the plain keys. Without `sha256`, only a
- * client certificate with the same name will do.
+ * Without `scopes` a token is for everything. A scope without `space` means the plain keys. Without `sha256`, only a
+ * client certificate with the same name will do. Older files say `places` for `scopes`, and still work.
  *
  * A token has 256 random bits, so a plain SHA-256 protects it: no one can try so many. Slow hashes are for passwords,
  * which people choose, and would cost a node a tenth of a second for each connection.
@@ -22,15 +22,15 @@ import type { Table } from "../config/fields.ts";
 import { tomlRoot } from "../config/toml_root.ts";
 import { encodeTupleKey, type KeyPart } from "../encodings/mod.ts";
 import type { Grant } from "./access_policy.ts";
-import { type Place, ROLES } from "./identity.ts";
+import { ROLES, type Scope } from "./identity.ts";
 
 /** The longest name of a token. */
 export const MAX_TOKEN_NAME_BYTES = 64;
 /** All hashes are looked at for each connection. */
 export const MAX_TOKENS = 1_000;
 
-/** A place as the file has it: text for plain keys, the parts of a tuple for those of a database. */
-export interface PlaceText {
+/** A scope as the file has it: text for plain keys, the parts of a tuple for those of a database. */
+export interface ScopeText {
   readonly space?: string;
   readonly prefix?: string | readonly (string | number | boolean)[];
 }
@@ -59,29 +59,33 @@ export function parseTokenFile(text: string, source: string): Grant[] {
 
 /** The text for one token, to be put behind those that are in the file. */
 export function tokenText(
-  { name, role, tokenHash, place }: Pick<Grant, "name" | "role" | "tokenHash"> & {
-    readonly place: PlaceText | undefined;
+  { name, role, tokenHash, scope }: Pick<Grant, "name" | "role" | "tokenHash"> & {
+    readonly scope: ScopeText | undefined;
   },
 ): string {
   const lines = [`name = ${JSON.stringify(name)}`, `role = ${JSON.stringify(role)}`];
   if (tokenHash !== undefined) lines.push(`sha256 = "${tokenHash.toHex()}"`);
-  if (place !== undefined) {
-    const fields = Object.entries(place).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
-    lines.push(`places = [{ ${fields.join(", ")} }]`);
+  if (scope !== undefined) {
+    const fields = Object.entries(scope).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
+    lines.push(`scopes = [{ ${fields.join(", ")} }]`);
   }
   return `[[tokens]]\n${lines.join("\n")}\n`;
 }
 
 function grantOf(table: Table): Grant {
-  table.allowOnly(["name", "role", "sha256", "places"]);
+  table.allowOnly(["name", "role", "sha256", "scopes", "places"]);
+  if (table.has("scopes") && table.has("places")) {
+    throw table.wrong("places", "is the older name of scopes; give only one of them");
+  }
+  const field = table.has("places") ? "places" : "scopes";
   const role = table.oneOf("role", ROLES);
-  if (role === "admin" && table.has("places")) {
-    throw table.wrong("places", "limits an admin, who may do everything; leave it out, or give another role");
+  if (role === "admin" && table.has(field)) {
+    throw table.wrong(field, "limits an admin, who may do everything; leave it out, or give another role");
   }
   return {
     name: table.text("name", MAX_TOKEN_NAME_BYTES),
     role,
-    places: table.has("places") ? table.tables("places").map(placeOf) : "everywhere",
+    scopes: table.has(field) ? table.tables(field).map(scopeOf) : "everywhere",
     tokenHash: table.has("sha256") ? hashOf(table) : undefined,
   };
 }
@@ -95,7 +99,7 @@ function hashOf(table: Table): Uint8Array {
 
 const encoder = new TextEncoder();
 
-function placeOf(table: Table): Place {
+function scopeOf(table: Table): Scope {
   table.allowOnly(["space", "prefix"]);
   const space = table.has("space") ? table.text("space", MAX_SPACE_NAME_BYTES) : "";
   if (!table.has("prefix")) return { space, prefix: new Uint8Array() };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Grant, parseTokenFile, type PlaceText, type Role, ROLES, tokenText } from "../access/mod.ts";
+import { type Grant, parseTokenFile, type Role, ROLES, type ScopeText, tokenText } from "../access/mod.ts";
 import {
   type ClusterConfig,
   DEFAULT_CLUSTER_TOML,
@@ -43,8 +43,8 @@ export async function runToken(given: Arguments, io: CliIo): Promise<number> {
 
 async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
   const role = roleOf(given);
-  const place = placeOf(given);
-  if (role === "admin" && place !== undefined) {
+  const scope = scopeOf(given);
+  if (role === "admin" && scope !== undefined) {
     throw new UsageError(
       "an admin may do everything, so --space, --native and --prefix limit nothing; leave them out",
     );
@@ -56,9 +56,9 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
   const token = given.flags.has("certificate") ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
   const before = file.text === "" || file.text.endsWith("\n\n") ? file.text : `${file.text.trimEnd()}\n\n`;
-  file.write(before + tokenText({ name, role, tokenHash, place }));
+  file.write(before + tokenText({ name, role, tokenHash, scope }));
   if (given.flags.has("json")) {
-    io.out(jsonLine({ name, role, ...place, token: token ?? null, file: file.path }));
+    io.out(jsonLine({ name, role, ...scope, token: token ?? null, file: file.path }));
   } else if (token !== undefined) io.out(`${token}\n`);
   else io.out(`a client certificate for ${name} will do\n`);
   const configuration = file.tellConfiguration();
@@ -72,10 +72,10 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
 function list(given: Arguments, io: CliIo): number {
   const { grants } = new TokenFile(given);
   if (given.flags.has("json")) {
-    io.out(jsonLine(grants.map(({ name, role, places, tokenHash }) => ({
+    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash }) => ({
       name,
       role,
-      places: places === "everywhere" ? null : places.map(({ space, prefix }) => ({
+      scopes: scopes === "everywhere" ? null : scopes.map(({ space, prefix }) => ({
         space: space === "" ? null : space,
         prefix: prefix.length === 0 ? null : jsonOfKey(space, prefix),
       })),
@@ -85,7 +85,7 @@ function list(given: Arguments, io: CliIo): number {
     const rows = grants.map((grant) => [
       grant.name,
       grant.role,
-      placesText(grant),
+      scopesText(grant),
       grant.tokenHash === undefined ? "certificate" : "token",
     ]);
     io.out(rows.length === 0 ? "no tokens\n" : table(["name", "role", "for", "known by"], rows, io));
@@ -177,7 +177,7 @@ function roleOf({ values }: Arguments): Role {
   throw new UsageError(`--role is ${values.get("role") ?? "missing"}; give read, write or admin`);
 }
 
-function placeOf({ flags, values }: Arguments): PlaceText | undefined {
+function scopeOf({ flags, values }: Arguments): ScopeText | undefined {
   const [space, prefix] = [values.get("space"), values.get("prefix")];
   const isNative = flags.has("native");
   if (isNative && space !== undefined) {
@@ -207,9 +207,9 @@ function tupleOf(text: string): (string | number | boolean)[] {
   );
 }
 
-function placesText({ places }: Grant): string {
-  if (places === "everywhere") return "everything";
-  return places.map(({ space, prefix }) => {
+function scopesText({ scopes }: Grant): string {
+  if (scopes === "everywhere") return "everything";
+  return scopes.map(({ space, prefix }) => {
     const where = space === "" ? "plain keys" : `database ${space}`;
     return prefix.length === 0 ? where : `${where}, ${keyText(space, prefix)}...`;
   }).join("; ");

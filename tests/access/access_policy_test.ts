@@ -21,13 +21,13 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const NONE = new Uint8Array();
 const SESSION = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
 
-const READER: Grant = { name: "reader", role: "read", places: "everywhere", tokenHash: sha256("r") };
-const WRITER: Grant = { name: "writer", role: "write", places: "everywhere", tokenHash: sha256("w") };
-const ADMIN: Grant = { name: "admin", role: "admin", places: "everywhere", tokenHash: sha256("a") };
+const READER: Grant = { name: "reader", role: "read", scopes: "everywhere", tokenHash: sha256("r") };
+const WRITER: Grant = { name: "writer", role: "write", scopes: "everywhere", tokenHash: sha256("w") };
+const ADMIN: Grant = { name: "admin", role: "admin", scopes: "everywhere", tokenHash: sha256("a") };
 const SHOP: Grant = {
   name: "shop",
   role: "write",
-  places: [{ space: "", prefix: bytes("shop/") }, { space: "db", prefix: encodeTupleKey(["orders"]) }],
+  scopes: [{ space: "", prefix: bytes("shop/") }, { space: "db", prefix: encodeTupleKey(["orders"]) }],
   tokenHash: undefined,
 };
 const NO_LEASES = () => [];
@@ -102,7 +102,7 @@ function mutation(kind: Mutation["kind"], key: string, before = ""): Mutation {
 const range = (from: string, before: string) => ({ from: bytes(from), before: bytes(before) });
 const FULL_RANGE = { limit: 0, reverse: false, select: "pairs" } as const;
 
-Deno.test("who is limited to places reaches all keys there, by every way, and none elsewhere", () => {
+Deno.test("who is limited to scopes reaches all keys there, by every way, and none elsewhere", () => {
   const policy = policyWith(SHOP);
   const inside: ClientRequest[] = [];
   const outside: ClientRequest[] = [];
@@ -191,7 +191,7 @@ Deno.test("a token for the tuples of one name is not for those of a longer name 
 
 Deno.test("another state machine has no keys, so a token for some does nothing there", () => {
   const policy = policyWith(SHOP, WRITER);
-  // What would be a put of a key in its place, or a look at one.
+  // What would be a put of a key in its scope, or a look at one.
   const put = { type: "SubmitRequest", ...SESSION, command: Uint8Array.of(5, ...bytes("shop/"), 0) } as const;
   const question = questionOf("read", { space: "", ranges: [{ ...range("shop/", "shop0"), ...FULL_RANGE }] });
   for (const request of [put, question]) {
@@ -217,7 +217,7 @@ Deno.test("a token for some plain keys is for the locks with such names too", ()
   assertEquals(codeFor("shop/till", "other"), ["forbidden", "forbidden"]);
 });
 
-Deno.test("who is limited to places touches no lease that holds what is elsewhere", () => {
+Deno.test("who is limited to scopes touches no lease that holds what is elsewhere", () => {
   const policy = policyWith(SHOP);
   const ways = (lease: number) => [
     commandOf("renewLease", { lease }),
@@ -238,7 +238,7 @@ Deno.test("who is limited to places touches no lease that holds what is elsewher
 });
 
 Deno.test("the end of a prefix of the largest bytes is the end of all keys", () => {
-  const top: Grant = { ...SHOP, places: [{ space: "", prefix: Uint8Array.of(0xff, 0xff) }] };
+  const top: Grant = { ...SHOP, scopes: [{ space: "", prefix: Uint8Array.of(0xff, 0xff) }] };
   const read = (before: Uint8Array) =>
     questionOf("read", { space: "", ranges: [{ from: Uint8Array.of(0xff, 0xff), before, ...FULL_RANGE }] });
   assertEquals(policyWith(top).refusalOf(top, read(NONE), NO_LEASES), undefined);
@@ -274,9 +274,9 @@ Deno.test("the token of an HTTP request stands behind the word Bearer", () => {
   ]);
 });
 
-Deno.test("a refusal fits into a response, however many places a token has", () => {
-  const places = Array.from({ length: 100 }, () => ({ space: "€".repeat(21), prefix: new Uint8Array() }));
-  const refusal = new AccessPolicy().refusalOf({ name: "many", role: "write", places }, {
+Deno.test("a refusal fits into a response, however many scopes a token has", () => {
+  const scopes = Array.from({ length: 100 }, () => ({ space: "€".repeat(21), prefix: new Uint8Array() }));
+  const refusal = new AccessPolicy().refusalOf({ name: "many", role: "write", scopes }, {
     type: "SubmitRequest",
     clientId: new Uint8Array(16),
     sequence: 1,

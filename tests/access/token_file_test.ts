@@ -8,27 +8,27 @@ const HASH = "ab".repeat(32);
 Deno.test("a token file says the same after writing as before", () => {
   const tokenHash = Uint8Array.fromHex(HASH);
   const text = [
-    tokenText({ name: "all", role: "admin", tokenHash, place: undefined }),
-    tokenText({ name: 'sh"op', role: "write", tokenHash, place: { prefix: "shop/" } }),
+    tokenText({ name: "all", role: "admin", tokenHash, scope: undefined }),
+    tokenText({ name: 'sh"op', role: "write", tokenHash, scope: { prefix: "shop/" } }),
     tokenText({
       name: "db",
       role: "read",
       tokenHash: undefined,
-      place: { space: "db", prefix: ["users", 1, true] },
+      scope: { space: "db", prefix: ["users", 1, true] },
     }),
   ].join("\n");
   assertEquals(parseTokenFile(text, "t"), [
-    { name: "all", role: "admin", places: "everywhere", tokenHash },
+    { name: "all", role: "admin", scopes: "everywhere", tokenHash },
     {
       name: 'sh"op',
       role: "write",
-      places: [{ space: "", prefix: new TextEncoder().encode("shop/") }],
+      scopes: [{ space: "", prefix: new TextEncoder().encode("shop/") }],
       tokenHash,
     },
     {
       name: "db",
       role: "read",
-      places: [{ space: "db", prefix: encodeTupleKey(["users", 1, true]) }],
+      scopes: [{ space: "db", prefix: encodeTupleKey(["users", 1, true]) }],
       tokenHash: undefined,
     },
   ]);
@@ -51,16 +51,23 @@ Deno.test("a wrong token file is refused with the place, and without what may be
     't:5: tokens[2].name = "a" is the name of two tokens; give each its own',
   );
   assertEquals(
-    messageOf(token('role = "read"\nplaces = [{ prefix = ["a"] }]')),
-    't:4: tokens[1].places[1].prefix = ["a"] is no text, which plain keys begin with; give "users/"',
+    messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')),
+    't:4: tokens[1].scopes[1].prefix = ["a"] is no text, which plain keys begin with; give "users/"',
   );
   assertEquals(
-    messageOf(token('role = "read"\nplaces = [{ space = "db", prefix = "a" }]')),
-    't:4: tokens[1].places[1].prefix = "a" is no list of text, numbers and booleans, as the keys of a database are; ' +
+    messageOf(token('role = "read"\nscopes = [{ space = "db", prefix = "a" }]')),
+    't:4: tokens[1].scopes[1].prefix = "a" is no list of text, numbers and booleans, as the keys of a database are; ' +
       'give ["users"]',
   );
   assertEquals(
-    messageOf(token('role = "admin"\nplaces = [{}]')).replace(/= .* limits/, "= … limits"),
-    "t:4: tokens[1].places = … limits an admin, who may do everything; leave it out, or give another role",
+    messageOf(token('role = "admin"\nscopes = [{}]')).replace(/= .* limits/, "= … limits"),
+    "t:4: tokens[1].scopes = … limits an admin, who may do everything; leave it out, or give another role",
   );
+});
+
+Deno.test("a file that says places for scopes limits its tokens as before", () => {
+  const head = '[[tokens]]\nname = "shop"\nrole = "write"\n';
+  const [older, newer] = ['places = [{ prefix = "shop/" }]\n', 'scopes = [{ prefix = "shop/" }]\n'];
+  assertEquals(parseTokenFile(head + older, "t"), parseTokenFile(head + newer, "t"));
+  assertThrows(() => parseTokenFile(head + older + newer, "t"), Error, "give only one of them");
 });

@@ -24,7 +24,7 @@ function tokenTest(sentence: string, test: (folder: string, config: string) => P
 }
 
 tokenTest(
-  "drafty token add shows the token once, and the files have its hash and its place",
+  "drafty token add shows the token once, and the files have its hash and its scope",
   async (folder, config) => {
     const { exitCode, out, err } = await run("token", "add", "shop", "--role", "write", "--config", config);
     assertEquals([exitCode, err], [
@@ -45,7 +45,7 @@ tokenTest(
   },
 );
 
-tokenTest("drafty token list and remove know the tokens and their places", async (folder, config) => {
+tokenTest("drafty token list and remove know the tokens and their scopes", async (folder, config) => {
   const token = (...words: string[]) => run("token", ...words, "--config", config);
   await token("add", "operator", "--role", "admin");
   await token("add", "shop", "--role", "write", "--prefix", "shop/");
@@ -55,10 +55,10 @@ tokenTest("drafty token list and remove know the tokens and their places", async
   const found = JSON.parse(out);
   assertSpelling(found);
   assertEquals(found, [
-    { name: "operator", role: "admin", places: null, has_token: true },
-    { name: "shop", role: "write", places: [{ space: null, prefix: "shop/" }], has_token: true },
-    { name: "report", role: "read", places: [{ space: "default", prefix: ["orders", 1] }], has_token: true },
-    { name: "plain", role: "read", places: [{ space: null, prefix: null }], has_token: false },
+    { name: "operator", role: "admin", scopes: null, has_token: true },
+    { name: "shop", role: "write", scopes: [{ space: null, prefix: "shop/" }], has_token: true },
+    { name: "report", role: "read", scopes: [{ space: "default", prefix: ["orders", 1] }], has_token: true },
+    { name: "plain", role: "read", scopes: [{ space: null, prefix: null }], has_token: false },
   ]);
   assertStringIncludes((await token("list")).out, 'database default, ["orders",1]...');
 

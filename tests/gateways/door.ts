@@ -94,7 +94,7 @@ export class Door {
 export function accessWith(tokens: Readonly<Record<string, Grant["role"]>>): AccessPolicy {
   const sha256 = (text: string) => new TextEncoder().encode(text);
   const grants = Object.entries(tokens).map(([token, role]) => (
-    { name: `the ${role}`, role, places: "everywhere" as const, tokenHash: sha256(token) }
+    { name: `the ${role}`, role, scopes: "everywhere" as const, tokenHash: sha256(token) }
   ));
   return new AccessPolicy({ grants, sha256 });
 }

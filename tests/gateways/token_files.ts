@@ -18,7 +18,7 @@ export async function writeTokens(path: string, tokens: readonly Token[]): Promi
   const encoder = new TextEncoder();
   const texts = await Promise.all(tokens.map(async ({ token, prefix, ...grant }) => {
     const tokenHash = new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(token)));
-    return tokenText({ ...grant, tokenHash, place: prefix === undefined ? undefined : { prefix } });
+    return tokenText({ ...grant, tokenHash, scope: prefix === undefined ? undefined : { prefix } });
   }));
   await Deno.writeTextFile(`${path}.new`, texts.join("\n"), { mode: 0o600 });
   await Deno.rename(`${path}.new`, path);

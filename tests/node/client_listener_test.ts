@@ -317,7 +317,7 @@ testOnLoopback(
 const HASHED = { sha256: (text: string) => new TextEncoder().encode(text) };
 
 function grant(name: string, role: Grant["role"]): Grant {
-  return { name, role, places: "everywhere", tokenHash: HASHED.sha256(`token of ${name}`) };
+  return { name, role, scopes: "everywhere", tokenHash: HASHED.sha256(`token of ${name}`) };
 }
 
 testOnLoopback(
