@@ -44,10 +44,10 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
     commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: `file://${program}` });
   const cluster = new LocalCluster(folder, 3, drafty);
   try {
-    const place = tokens === "native" ? ["--native"] : [];
+    const scope = tokens === "native" ? ["--native"] : [];
     const add = drafty([
       ...["token", "add", "bench", "--role", "write", "--config", `${folder}/cluster.toml`],
-      ...place,
+      ...scope,
     ]);
     const token = tokens === undefined
       ? undefined

@@ -42,11 +42,11 @@ export function pictureLines(picture: Picture, order: NodeOrder, screen: Picture
   const sorted = nodes.toSorted((a, b) =>
     rankOf(a, leader, order) - rankOf(b, leader, order) || a.node - b.node
   );
-  const place = `${clusterId}, term ${term}`;
+  const heading = `${clusterId}, term ${term}`;
   const mood = painted(verdict.text, MOODS[verdict.mood], screen);
-  const isShort = verdict.text.length + 2 + place.length <= columns;
+  const isShort = verdict.text.length + 2 + heading.length <= columns;
   const top = [
-    ...(isShort ? [`${mood}  ${place}`] : [mood, place]),
+    ...(isShort ? [`${mood}  ${heading}`] : [mood, heading]),
     ...paceLines(picture.paces.at(-1), columns).map((line) => painted(line, "aside", screen)),
     "",
     ...sorted.flatMap((node, at) => nodeLines(node, stemOf(node, at, sorted, picture), part, screen)),

@@ -7,11 +7,11 @@
 import { type Arguments, HELP_OPTION, type Option } from "./arguments.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
 import type { Command, CommandText } from "./command.ts";
-import { bashScript, type CompletionPlace, fishScript, zshScript } from "./completion_scripts.ts";
+import { bashScript, type CompletionContext, fishScript, zshScript } from "./completion_scripts.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 
-const SCRIPTS: Readonly<Record<string, (places: readonly CompletionPlace[]) => string>> = {
+const SCRIPTS: Readonly<Record<string, (contexts: readonly CompletionContext[]) => string>> = {
   bash: bashScript,
   zsh: zshScript,
   fish: fishScript,
@@ -32,32 +32,32 @@ export function runCompletion({ positionals }: Arguments, io: CliIo, all: Progra
       `drafty completion takes the name of a shell; give ${Object.keys(SCRIPTS).join(", ")}`,
     );
   }
-  io.out(script(placesOf(all)));
+  io.out(script(contextsOf(all)));
   return Promise.resolve(EXIT_CODES.done);
 }
 
-/** All places where something can be completed. */
-export function placesOf({ commands, node }: ProgramCommands): CompletionPlace[] {
+/** All contexts where something can be completed. */
+export function contextsOf({ commands, node }: ProgramCommands): CompletionContext[] {
   const help = { name: "help", summary: "explain a command, with examples" };
   const top = {
     after: "",
     words: [...commands, help].map(rowOf),
     options: [...node.options, HELP_OPTION],
   };
-  const ofRequests = CLIENT_COMMANDS.map((command) => placeOf(command, "client ", REQUEST_OPTIONS));
+  const ofRequests = CLIENT_COMMANDS.map((command) => contextOf(command, "client ", REQUEST_OPTIONS));
   return [
     top,
-    ...commands.map((command) => placeOf(command)),
+    ...commands.map((command) => contextOf(command)),
     ...ofRequests,
     { after: "help", words: [{ name: "node", summary: node.summary }, ...commands].map(rowOf), options: [] },
   ];
 }
 
-function placeOf(
+function contextOf(
   command: CommandText & Pick<Command, "commands">,
   before = "",
   more: readonly Option[] = [],
-): CompletionPlace {
+): CompletionContext {
   // A parameter such as "list|drop" names the possible words.
   const words = command.parameters?.[0]?.includes("|") === true
     ? command.parameters[0].split("|").map((name) => ({ name, summary: command.summary }))

@@ -7,7 +7,7 @@
 import type { Option } from "./arguments.ts";
 
 /** The words that can follow certain commands. */
-export interface CompletionPlace {
+export interface CompletionContext {
   /** The commands before the cursor: "", "client" or "client put". */
   readonly after: string;
   /** The possible words, with a description of each. */
@@ -18,8 +18,8 @@ export interface CompletionPlace {
 /** The option values that are paths. */
 const PATHS = ["FILE", "DIR"];
 
-export function bashScript(places: readonly CompletionPlace[]): string {
-  const cases = places.map(({ after, words, options }) =>
+export function bashScript(contexts: readonly CompletionContext[]): string {
+  const cases = contexts.map(({ after, words, options }) =>
     `    ${quoted(after)})
       words=${quoted(words.map(({ name }) => name).join(" "))}
       options=${quoted(options.map(({ name }) => `--${name}`).join(" "))} ;;`
@@ -27,13 +27,13 @@ export function bashScript(places: readonly CompletionPlace[]): string {
   return `# Completion of drafty for bash. For this shell: source <(drafty completion bash)
 _drafty() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD-1]}
-  local place= next= words= options= word skip=
+  local subcommand= next= words= options= word skip=
   COMPREPLY=()
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
-${placeFinder(places)}
+${subcommandFinder(contexts)}
   done
-${valueCompleter(places, 'COMPREPLY=($(compgen -f -- "$current"))')}
-  case $place in
+${valueCompleter(contexts, 'COMPREPLY=($(compgen -f -- "$current"))')}
+  case $subcommand in
 ${cases.join("\n")}
   esac
   if [[ $current == -* ]]; then words=$options; fi
@@ -43,9 +43,9 @@ complete -o default -F _drafty drafty
 `;
 }
 
-export function zshScript(places: readonly CompletionPlace[]): string {
+export function zshScript(contexts: readonly CompletionContext[]): string {
   const described = (name: string, summary: string) => quoted(`${name}:${summary.replaceAll(":", "\\:")}`);
-  const cases = places.map(({ after, words, options }) =>
+  const cases = contexts.map(({ after, words, options }) =>
     `    ${quoted(after)})
       commands=(${words.map(({ name, summary }) => described(name, summary)).join(" ")})
       options=(${options.map(({ name, summary }) => described(`--${name}`, summary)).join(" ")}) ;;`
@@ -53,13 +53,13 @@ export function zshScript(places: readonly CompletionPlace[]): string {
   return `#compdef drafty
 # Completion of drafty for zsh. For this shell: source <(drafty completion zsh)
 _drafty() {
-  local place= next= word= skip= previous=\${words[CURRENT-1]}
+  local subcommand= next= word= skip= previous=\${words[CURRENT-1]}
   local -a commands options
   for word in "\${(@)words[2,CURRENT-1]}"; do
-${placeFinder(places)}
+${subcommandFinder(contexts)}
   done
-${valueCompleter(places, "_files")}
-  case $place in
+${valueCompleter(contexts, "_files")}
+  case $subcommand in
 ${cases.join("\n")}
   esac
   if [[ \${words[CURRENT]} == -* ]]; then _describe -o option options
@@ -71,9 +71,9 @@ compdef _drafty drafty
 `;
 }
 
-export function fishScript(places: readonly CompletionPlace[]): string {
-  const lines = places.flatMap(({ after, words, options }) => {
-    const start = `complete -c drafty -n "test (__drafty_place) = '${after === "" ? "-" : after}'"`;
+export function fishScript(contexts: readonly CompletionContext[]): string {
+  const lines = contexts.flatMap(({ after, words, options }) => {
+    const start = `complete -c drafty -n "test (__drafty_subcommand) = '${after === "" ? "-" : after}'"`;
     return [
       ...words.map(({ name, summary }) => `${start} -f -a ${quoted(name)} -d ${quoted(summary)}`),
       ...options.map((option) => {
@@ -83,8 +83,8 @@ export function fishScript(places: readonly CompletionPlace[]): string {
     ];
   });
   return `# Completion of drafty for fish: drafty completion fish > ~/.config/fish/completions/drafty.fish
-function __drafty_place
-  set -l place
+function __drafty_subcommand
+  set -l subcommand
   set -l skip no
   for word in (commandline -opc)[2..]
     if test $skip = yes
@@ -92,18 +92,18 @@ function __drafty_place
       continue
     end
     switch $word
-      case ${optionsWith(places, ({ value }) => value !== undefined).join(" ")}
+      case ${optionsWith(contexts, ({ value }) => value !== undefined).join(" ")}
         set skip yes
       case '-*'
       case '*'
-        set -l next (string join ' ' $place $word)
-        if contains -- $next ${knownPlaces(places).join(" ")}
-          set place $next
+        set -l next (string join ' ' $subcommand $word)
+        if contains -- $next ${knownSubcommands(contexts).join(" ")}
+          set subcommand $next
         end
     end
   end
-  if set -q place[1]
-    echo $place
+  if set -q subcommand[1]
+    echo $subcommand
   else
     echo -
   end
@@ -113,31 +113,31 @@ ${lines.join("\n")}
 }
 
 /** For bash and zsh: finds the commands among the words before the cursor. */
-function placeFinder(places: readonly CompletionPlace[]): string {
+function subcommandFinder(contexts: readonly CompletionContext[]): string {
   return `    if [[ -n $skip ]]; then skip=; continue; fi
     case $word in
-      ${optionsWith(places, ({ value }) => value !== undefined).join("|")}) skip=yes ;;
+      ${optionsWith(contexts, ({ value }) => value !== undefined).join("|")}) skip=yes ;;
       -*) ;;
       *)
-        next="\${place:+$place }$word"
-        case $next in ${knownPlaces(places).join("|")}) place=$next ;; esac ;;
+        next="\${subcommand:+$subcommand }$word"
+        case $next in ${knownSubcommands(contexts).join("|")}) subcommand=$next ;; esac ;;
     esac`;
 }
 
 /** For bash and zsh: completes the value of an option. */
-function valueCompleter(places: readonly CompletionPlace[], files: string): string {
+function valueCompleter(contexts: readonly CompletionContext[], files: string): string {
   return `  case $previous in
-    ${optionsWith(places, isPath).join("|")}) ${files}; return ;;
-    ${optionsWith(places, (option) => option.value !== undefined && !isPath(option)).join("|")}) return ;;
+    ${optionsWith(contexts, isPath).join("|")}) ${files}; return ;;
+    ${optionsWith(contexts, (option) => option.value !== undefined && !isPath(option)).join("|")}) return ;;
   esac`;
 }
 
-function knownPlaces(places: readonly CompletionPlace[]): string[] {
-  return places.filter(({ after }) => after !== "").map(({ after }) => quoted(after));
+function knownSubcommands(contexts: readonly CompletionContext[]): string[] {
+  return contexts.filter(({ after }) => after !== "").map(({ after }) => quoted(after));
 }
 
-function optionsWith(places: readonly CompletionPlace[], has: (option: Option) => boolean): string[] {
-  const names = places.flatMap(({ options }) => options.filter(has).map(({ name }) => `--${name}`));
+function optionsWith(contexts: readonly CompletionContext[], has: (option: Option) => boolean): string[] {
+  const names = contexts.flatMap(({ options }) => options.filter(has).map(({ name }) => `--${name}`));
   return [...new Set(names)];
 }
 

@@ -54,8 +54,8 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
   }
   const mutant = bug === undefined ? undefined : await mutantOf(bug);
   // A bug that only one scenario shows is run in that scenario.
-  const place = name ?? mutant?.scenario;
-  const scenario = place === undefined ? undefined : await scenarioOf(place);
+  const scenarioName = name ?? mutant?.scenario;
+  const scenario = scenarioName === undefined ? undefined : await scenarioOf(scenarioName);
   const seed = numberOf(given, "seed", 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS);
   const seeds = numberOf(given, "seeds", 1, MAX_SEEDS) ??
     (mutant !== undefined && name === undefined && seed === undefined

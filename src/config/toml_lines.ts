@@ -26,7 +26,7 @@ export function tomlLines(text: string): TomlLines {
   let table = "";
   const skip = new ValueSkipper();
 
-  function place(path: string, line: number): void {
+  function noteLine(path: string, line: number): void {
     const firstLine = lines.get(path);
     if (firstLine === undefined) lines.set(path, line);
     else repeated ??= { path, line, firstLine };
@@ -43,11 +43,11 @@ export function tomlLines(text: string): TomlLines {
         counts.set(table, count);
         table = `${table}[${count}]`;
       }
-      return place(table, line);
+      return noteLine(table, line);
     }
     const key = KEY.exec(content);
     if (key === null) return;
-    place((table === "" ? "" : table + ".") + plainKey(key[1] ?? ""), line);
+    noteLine((table === "" ? "" : table + ".") + plainKey(key[1] ?? ""), line);
     skip.follow(content.slice(key[0].length));
   });
 

@@ -42,7 +42,7 @@ function textOf(command: Uint8Array, shown: Shown): string | undefined {
       return `drop the database "${fieldsOf(dropSpace.schema).space}"`;
     case deleteSome.number: {
       const { space, from, before } = fieldsOf(deleteSome.schema);
-      return `${placeOf(space)}delete the first of ${rangeText(from, before, shown)}`;
+      return `${databaseText(space)}delete the first of ${rangeText(from, before, shown)}`;
     }
   }
 }
@@ -53,7 +53,7 @@ function textOfAtomic({ space, checks, mutations }: Atomic, shown: Shown): strin
   );
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
   const deeds = mutations.map((mutation) => textOfMutation(mutation, shown));
-  return `${placeOf(space)}${condition}${deeds.length === 0 ? "nothing" : deeds.join("; ")}`;
+  return `${databaseText(space)}${condition}${deeds.length === 0 ? "nothing" : deeds.join("; ")}`;
 }
 
 function textOfMutation({ kind, key, before, value }: Mutation, shown: Shown): string {
@@ -74,6 +74,6 @@ function rangeText(from: Uint8Array, before: Uint8Array, shown: Shown): string {
   return before.length === 0 ? start : `${start} before ${shown(before)}`;
 }
 
-function placeOf(space: string): string {
+function databaseText(space: string): string {
   return space === "" ? "" : `in database "${space}": `;
 }

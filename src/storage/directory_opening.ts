@@ -82,7 +82,7 @@ export function openDirectory(
   options: OpenOptions,
   state: RestorableState,
 ): OpenedDirectory {
-  const place = fileSystem.identityOf(`${path}/${LOCK_FILE_NAME}`) ?? 0;
+  const lockIdentity = fileSystem.identityOf(`${path}/${LOCK_FILE_NAME}`) ?? 0;
   let survey = surveyDirectory(fileSystem, path);
   checkNames(path, survey);
   checkOwner(survey, identity.clusterId, identity.node, state.machineName);
@@ -94,7 +94,7 @@ export function openDirectory(
     ...identity,
     clusterUid: survey.owner?.clusterUid ?? "",
     machineName: state.machineName ?? survey.owner?.machineName ?? "",
-    place,
+    lockIdentity,
     directoryId: survey.owner?.directoryId ?? options.drawId(),
   };
   const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
@@ -111,7 +111,7 @@ export function openDirectory(
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = whyCopied(fileSystem, survey.owner, place, log, lock.notedMs);
+  const copied = whyCopied(fileSystem, survey.owner, lockIdentity, log, lock.notedMs);
   const memory = memoryOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
   // Also a copy of an empty directory: its one file says that it was made elsewhere, and would for ever.
   const mustBegin = memory === "lost" || memory === "copied" || copied !== undefined || log.end === undefined;
@@ -197,18 +197,21 @@ function checkNames(path: string, { unknown: [unknown] }: Survey): void {
 }
 
 /**
- * Why the files may have been copied or put back, or undefined. The newest file says in which place it was made. And no
+ * Why the files may have been copied or put back, or undefined. The newest file says beside which lock file it was made. And no
  * file can have changed after the last batch was written to it, except when a torn tail was cut off, or a batch found
  * no room (`notedMs`).
  */
 export function whyCopied(
   fileSystem: FileSystem,
   owner: FileOwner | undefined,
-  place: number,
+  lockIdentity: number,
   { end, tear, mark }: RecoveredLog,
   notedMs: number,
 ): string | undefined {
-  if (owner !== undefined && owner.place !== 0 && place !== 0 && owner.place !== place) {
+  if (
+    owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
+    owner.lockIdentity !== lockIdentity
+  ) {
     return "its lock file is not the one it was made with";
   }
   if (end === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;

@@ -8,7 +8,7 @@
  *   10   6  zero
  *   16  16  directory id: random, drawn when the directory was made, never sent anywhere
  *   32   8  node id
- *   40   8  place: a number that the lock file of the directory has and a copy of it has not, or 0 if unknown
+ *   40   8  lock identity: a number that the lock file of the directory has and a copy of it has not, or 0 if unknown
  *   48      what the kind of file adds
  *   then    the length of the cluster id (1 byte), the cluster id in UTF-8; the same of the cluster's uid, which is empty
  *           until that is known to be committed; the same of the name of the state machine; zeros
@@ -50,7 +50,7 @@ export interface FileOwner {
   /** {@linkcode DIRECTORY_ID_BYTES} random bytes. */
   readonly directoryId: Uint8Array;
   /** `FileSystem.identityOf` the lock file, or 0 if it is unknown. */
-  readonly place: number;
+  readonly lockIdentity: number;
 }
 
 /** What the first sector of a file turned out to be. */
@@ -74,7 +74,7 @@ export function encodeFileHeader(
   writer.raw(new Uint8Array(6));
   writer.raw(owner.directoryId);
   writeU64(writer, owner.node);
-  writeU64(writer, owner.place);
+  writeU64(writer, owner.lockIdentity);
   writeMore(writer);
   writer.text(owner.clusterId, MAX_CLUSTER_ID_BYTES);
   writer.text(owner.clusterUid, MAX_CLUSTER_UID_BYTES);
@@ -111,12 +111,12 @@ export function decodeFileHeader<More>(
     const reader = new ByteReader(bytes.subarray(OWNER_OFFSET, CRC_OFFSET));
     const directoryId = reader.raw(DIRECTORY_ID_BYTES).slice();
     const node = readU64(reader);
-    const place = readU64(reader);
+    const lockIdentity = readU64(reader);
     const more = readMore(reader);
     const clusterId = reader.text(MAX_CLUSTER_ID_BYTES);
     const clusterUid = reader.text(MAX_CLUSTER_UID_BYTES);
     const machineName = reader.text(MAX_MACHINE_NAME_BYTES);
-    const owner = { clusterId, clusterUid, machineName, node, directoryId, place };
+    const owner = { clusterId, clusterUid, machineName, node, directoryId, lockIdentity };
     return { kind: "valid", header: { ...more, owner } };
   } catch (error) {
     if (error instanceof PackraftError) return invalid(error.message);

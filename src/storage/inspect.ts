@@ -129,7 +129,7 @@ export function inspectDirectory(
   const copied = whyCopied(
     fileSystem,
     survey.owner,
-    placeOf(fileSystem, path),
+    lockIdentityOf(fileSystem, path),
     log,
     notedMsOf(fileSystem, path),
   );
@@ -276,7 +276,7 @@ function* recordsOf(
   }
 }
 
-function placeOf(fileSystem: FileSystem, path: string): number {
+function lockIdentityOf(fileSystem: FileSystem, path: string): number {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : 0;
 }

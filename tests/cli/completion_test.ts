@@ -2,7 +2,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
 import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
-import { placesOf } from "../../src/cli/completion_command.ts";
+import { contextsOf } from "../../src/cli/completion_command.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");
@@ -54,7 +54,9 @@ for (const [shell, script] of Object.entries(ASK)) {
 }
 
 Deno.test("whatever help knows can be completed", () => {
-  const client = placesOf({ commands: COMMANDS, node: NODE_COMMAND }).find(({ after }) => after === "client");
+  const client = contextsOf({ commands: COMMANDS, node: NODE_COMMAND }).find(({ after }) =>
+    after === "client"
+  );
   assertEquals(client?.words.map(({ name }) => name), CLIENT_COMMANDS.map(({ name }) => name));
 });
 

@@ -13,8 +13,8 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
   const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
     path.slice(ROOT.pathname.length)
   );
-  const places = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
-  assertEquals([...places].toSorted(), [
+  const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
+  assertEquals([...tops].toSorted(), [
     "CHANGELOG.md",
     "LICENSE",
     "README.md",

@@ -21,7 +21,7 @@ export const OWNER: FileOwner = {
   clusterUid: "",
   machineName: "counter",
   directoryId: DIRECTORY_ID,
-  place: 7,
+  lockIdentity: 7,
 };
 export const FIRST_HEADER: SegmentHeader = {
   owner: OWNER,

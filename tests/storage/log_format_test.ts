@@ -20,7 +20,7 @@ import {
 } from "./log_fixture.ts";
 
 const SEGMENT_HEADER = {
-  owner: { ...OWNER, node: 2 ** 40 + 3, place: 2 ** 52 + 9 },
+  owner: { ...OWNER, node: 2 ** 40 + 3, lockIdentity: 2 ** 52 + 9 },
   sequence: 12,
   firstIndex: 2 ** 33,
   baseTerm: 17,

@@ -55,19 +55,19 @@ export class FrontDoor implements HttpService {
     if (route !== undefined) return this.#guard.refuse(visit, route.audience) ?? route.answer(visit);
     if (this.#databases?.hasPath(path)) return this.#databases.answer(request, peerHost);
     if (here.length === 0) {
-      return sentence(404, `there is nothing here; there is something at ${this.#places().join(", ")}`);
+      return sentence(404, `there is nothing here; there is something at ${this.#paths().join(", ")}`);
     }
     const allow = [...new Set(here.map((route) => route.method))].join(", ");
     return sentence(405, `${path} takes ${allow}`, { allow });
   }
 
-  #places(): string[] {
+  #paths(): string[] {
     return [...new Set(this.#routes.map(({ path }) => path))];
   }
 }
 
-function isAt(place: string, path: string): boolean {
-  return place.endsWith("/*") ? path.startsWith(place.slice(0, -1)) : path === place;
+function isAt(pattern: string, path: string): boolean {
+  return pattern.endsWith("/*") ? path.startsWith(pattern.slice(0, -1)) : path === pattern;
 }
 
 /** The path alone: to parse the whole URL would cost more than a get may. */

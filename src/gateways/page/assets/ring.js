@@ -23,8 +23,8 @@ const MIDDLE = 64;
 /** @param {Picture} picture */
 export function ring(picture) {
   const { nodes, leader, term } = picture;
-  const places = placesOf(nodes);
-  const heights = [...places.values()].map(({ y }) => y);
+  const centres = centresOf(nodes);
+  const heights = [...centres.values()].map(({ y }) => y);
   const top = Math.min(...heights) - ROOM;
   const bottom = Math.max(...heights, CENTRE.y + (nodes.length > 1 ? RADIUS.y - ROOM : 0)) + ROOM;
   return h(
@@ -37,7 +37,7 @@ export function ring(picture) {
     },
     nodes.length > 1 &&
       h("ellipse", { class: "orbit", cx: CENTRE.x, cy: CENTRE.y, rx: RADIUS.x, ry: RADIUS.y }),
-    h("g", { key: "links" }, ...links(picture, places)),
+    h("g", { key: "links" }, ...links(picture, centres)),
     h("g", { key: "messages", class: "messages" }),
     nodes.length > 1 && h(
       "g",
@@ -53,13 +53,13 @@ export function ring(picture) {
     h(
       "g",
       { key: "nodes" },
-      ...nodes.map((node) => disc(node, places.get(node.node) ?? CENTRE, nodes.length)),
+      ...nodes.map((node) => disc(node, centres.get(node.node) ?? CENTRE, nodes.length)),
     ),
   );
 }
 
 /** @param {readonly NodePicture[]} nodes @returns {Map<number, Point>} */
-function placesOf(nodes) {
+function centresOf(nodes) {
   if (nodes.length === 1) return new Map(nodes.map(({ node }) => [node, CENTRE]));
   return new Map(nodes.map(({ node }, at) => {
     const angle = 2 * Math.PI * at / nodes.length - Math.PI / 2;
@@ -87,8 +87,8 @@ function disc(node, { x, y }, count) {
   );
 }
 
-/** Lines from the leader to whom follows it, and from each node to whom it does not hear. @param {Picture} picture @param {Map<number, Point>} places */
-function links({ nodes, leader, deafness }, places) {
+/** Lines from the leader to whom follows it, and from each node to whom it does not hear. @param {Picture} picture @param {Map<number, Point>} centres */
+function links({ nodes, leader, deafness }, centres) {
   const cut = new Set(deafness.flatMap(({ node, to }) => [`${node}-${to}`, `${to}-${node}`]));
   const followers = nodes.filter(({ node, report }) => {
     return report !== null && node !== leader && report.leader === leader && !cut.has(`${node}-${leader}`);
@@ -98,10 +98,10 @@ function links({ nodes, leader, deafness }, places) {
   );
   return [
     ...(leader === 0 ? [] : followers).map(({ node }) => {
-      return h("path", { key: `link ${node}`, class: "link", d: pathOf(curve(places, leader, node)) });
+      return h("path", { key: `link ${node}`, class: "link", d: pathOf(curve(centres, leader, node)) });
     }),
     ...[...broken].map(([key, { node, to }]) => {
-      const points = curve(places, node, to);
+      const points = curve(centres, node, to);
       const { x, y } = pointAt(points, 0.5);
       return h(
         "g",
@@ -114,10 +114,10 @@ function links({ nodes, leader, deafness }, places) {
   ];
 }
 
-/** @param {Map<number, Point>} places @param {number} from @param {number} to @returns {[Point, Point, Point]} */
-function curve(places, from, to) {
-  const a = places.get(from) ?? CENTRE;
-  const b = places.get(to) ?? CENTRE;
+/** @param {Map<number, Point>} centres @param {number} from @param {number} to @returns {[Point, Point, Point]} */
+function curve(centres, from, to) {
+  const a = centres.get(from) ?? CENTRE;
+  const b = centres.get(to) ?? CENTRE;
   const half = { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 };
   const away = { x: half.x - CENTRE.x, y: half.y - CENTRE.y };
   const distance = Math.hypot(away.x, away.y);
@@ -169,13 +169,13 @@ const SAMPLES = 12;
 export function fly(parent, before, now) {
   const group = parent.querySelector(".messages");
   if (group === null || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
-  const places = placesOf(now.nodes);
+  const centres = centresOf(now.nodes);
   const spanMs = Math.min(1_000, now.atMs - before.atMs);
   for (const { node, report } of now.nodes) {
     const old = before.nodes.find((other) => other.node === node)?.report;
     for (const traffic of report?.traffic ?? []) {
       const known = old?.traffic.find(({ id }) => id === traffic.id);
-      if (known === undefined || !places.has(traffic.id)) continue;
+      if (known === undefined || !centres.has(traffic.id)) continue;
       for (const subject of SUBJECTS) {
         const sent = traffic[subject] - known[subject];
         const shown = sent <= 0
@@ -184,7 +184,7 @@ export function fly(parent, before, now) {
           ? 1
           : Math.min(5, Math.ceil(Math.log2(1 + sent)));
         for (let i = 0; i < shown; i++) {
-          launch(group, curve(places, node, traffic.id), subject, (i + Math.random()) / shown * spanMs);
+          launch(group, curve(centres, node, traffic.id), subject, (i + Math.random()) / shown * spanMs);
         }
       }
     }
