@@ -72,7 +72,7 @@ export class LogBesideConsole {
   }
 
   /** The console has gone. The log shows everything again. */
-  takeBack(): void {
+  showAllAgain(): void {
     this.#isShownThere = () => false;
     for (const line of this.#kept ?? []) this.#log(...line);
     this.#kept = undefined;

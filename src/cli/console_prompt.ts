@@ -44,7 +44,7 @@ export async function converse(
   using conversation = new Conversation(talk, editor, first, isAttached);
   const exitCode = await Promise.race([
     interruption.promise,
-    conversation.takeLines(),
+    conversation.handleLines(),
     conversation.fetchNews(),
   ]);
   if (!conversation.hasQuit) terminal.write("\n"); // the cursor is still behind the prompt
@@ -74,7 +74,7 @@ class Conversation implements Disposable {
     this.#isOver = true;
   }
 
-  async takeLines(): Promise<number> {
+  async handleLines(): Promise<number> {
     for (;;) {
       const line = await this.#editor.read(this.#prompt);
       if (line === undefined) return this.#leave();

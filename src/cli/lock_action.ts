@@ -114,7 +114,7 @@ class SignalRelay implements Disposable {
 
   constructor() {
     this.#listeners = (Object.keys(SIGNALS) as Signal[]).map((signal) =>
-      [signal, () => this.#take(signal)] as const
+      [signal, () => this.#handleSignal(signal)] as const
     );
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
@@ -132,7 +132,7 @@ class SignalRelay implements Disposable {
     for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
   }
 
-  #take(signal: Signal): void {
+  #handleSignal(signal: Signal): void {
     if (this.#child === undefined) {
       this.exitCode = SIGNALS[signal];
       this.#asked.abort();

@@ -140,7 +140,7 @@ function attachConsole(
   }
   log.leaveTo(() => running.isWatched);
   void attached.ended.then((isToStop) => {
-    log.takeBack();
+    log.showAllAgain();
     if (isToStop) stop();
   });
   return attached;

@@ -52,7 +52,7 @@ export class StopSignals implements Disposable {
 
   constructor() {
     const stops = (Object.keys(STOP_EXIT_CODES) as StopSignal[]).map((signal) =>
-      [signal, () => this.#take(signal)] as const
+      [signal, () => this.#handleSignal(signal)] as const
     );
     this.#listeners = [...stops, ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const)];
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
@@ -68,7 +68,7 @@ export class StopSignals implements Disposable {
     for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
   }
 
-  #take(signal: StopSignal): void {
+  #handleSignal(signal: StopSignal): void {
     // People who ask twice do not want to wait for a clean end.
     if (this.#isAsked) Deno.exit(STOP_EXIT_CODES[signal]);
     this.#isAsked = true;

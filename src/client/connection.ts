@@ -263,7 +263,9 @@ export class Connection {
       hasHeard = true;
       this.#heardMs = this.#platform.now();
       reader.push(buffer.subarray(0, count));
-      for (let packet = reader.next(); packet !== undefined; packet = reader.next()) this.#take(packet);
+      for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
+        this.#handlePacket(packet);
+      }
       // All whole answers have been handed out, and the reader has copied the rest: the buffer is free.
       const isFilled = count === buffer.length && count < MAX_READ_BYTES;
       if (isFilled || this.#isBufferShared) buffer = new Uint8Array(buffer.length * (isFilled ? 2 : 1));
@@ -271,7 +273,7 @@ export class Connection {
     }
   }
 
-  #take({ envelope, message }: Packet): void {
+  #handlePacket({ envelope, message }: Packet): void {
     if (!("transactionId" in envelope)) return; // the reader accepts no such family
     let response = message as ClientResponse;
     const { transactionId } = envelope;

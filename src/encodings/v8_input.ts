@@ -47,8 +47,8 @@ export class V8Input {
     }
   }
 
-  /** Takes the next tag if it equals `tag`. Returns whether it did. */
-  takeTag(tag: number): boolean {
+  /** Skips the next tag if it equals `tag`. Returns whether it did. */
+  skipTag(tag: number): boolean {
     const start = this.#at;
     if (this.remaining > 0 && this.tag() === tag) return true;
     this.#at = start;

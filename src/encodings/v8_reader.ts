@@ -205,7 +205,7 @@ class V8Reader {
   /** The view that follows this buffer, if there is one; else the object itself. */
   #viewOf(object: object): object {
     const input = this.#input;
-    if (!(object instanceof ArrayBuffer) || !input.takeTag(TAG.view)) return object;
+    if (!(object instanceof ArrayBuffer) || !input.skipTag(TAG.view)) return object;
     const name = VIEW_NAMES.get(input.byte()) ?? "";
     const byteOffset = input.varint();
     const byteLength = input.varint();

@@ -45,13 +45,13 @@ export class KeptResults<Result> {
     const result = this.#results[this.#first];
     if (result === undefined) return undefined;
     this.#results[this.#first++] = undefined;
-    if (this.#first >= KEPT_GONE && this.#first >= this.size) this.#takeOver(this);
+    if (this.#first >= KEPT_GONE && this.#first >= this.size) this.#copyFrom(this);
     return result;
   }
 
   copy(): KeptResults<Result> {
     const copy = new KeptResults<Result>();
-    copy.#takeOver(this);
+    copy.#copyFrom(this);
     return copy;
   }
 
@@ -61,7 +61,7 @@ export class KeptResults<Result> {
     }
   }
 
-  #takeOver(other: KeptResults<Result>): void {
+  #copyFrom(other: KeptResults<Result>): void {
     this.#sequences = other.#sequences.slice(other.#first);
     this.#results = other.#results.slice(other.#first);
     this.#first = 0;

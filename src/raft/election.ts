@@ -149,7 +149,7 @@ export function handleRequestVoteRequest(
 
 export function handlePreVoteResponse(state: ServerState, from: NodeId, response: PreVoteResponse): void {
   if (state.role.name !== "preCandidate" || response.requestTerm !== state.currentTerm + 1) return;
-  takeVote(state, state.role, from, response);
+  countVote(state, state.role, from, response);
 }
 
 export function handleRequestVoteResponse(
@@ -159,11 +159,11 @@ export function handleRequestVoteResponse(
 ): void {
   if (state.role.name !== "candidate") return;
   if (state.rules.countsForTerm(response.requestTerm, state.currentTerm)) {
-    takeVote(state, state.role, from, response);
+    countVote(state, state.role, from, response);
   }
 }
 
-function takeVote(
+function countVote(
   state: ServerState,
   role: PreCandidate | Candidate,
   from: NodeId,

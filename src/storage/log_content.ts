@@ -57,13 +57,13 @@ export class LogContent {
       this.isSealed = content.type === "sealed";
       switch (content.type) {
         case "hardState":
-          return this.#takeHardState(content.hardState);
+          return this.#handleHardState(content.hardState);
         case "entry":
-          return this.#takeEntry(content.entry);
+          return this.#handleEntry(content.entry);
         case "mark":
-          return this.#takeMark(content.mark);
+          return this.#handleMark(content.mark);
         case "sealed":
-          if (content.lastIndex === this.lastIndex) return this.#takeMark(content.mark);
+          if (content.lastIndex === this.lastIndex) return this.#handleMark(content.mark);
           return `sealed at index ${content.lastIndex}, but the log ends at ${this.lastIndex}`;
       }
     } catch (error) {
@@ -72,14 +72,14 @@ export class LogContent {
     }
   }
 
-  #takeMark(mark: Mark): string | undefined {
+  #handleMark(mark: Mark): string | undefined {
     if (mark.commitIndex > this.lastIndex) {
       return `entry ${mark.commitIndex} committed, but the log ends at ${this.lastIndex}`;
     }
     this.mark = { ...mark, commitIndex: Math.max(this.mark.commitIndex, mark.commitIndex) };
   }
 
-  #takeHardState(state: HardState): string | undefined {
+  #handleHardState(state: HardState): string | undefined {
     if (state.currentTerm < this.hardState.currentTerm) {
       return `term ${state.currentTerm} after term ${this.hardState.currentTerm}`;
     }
@@ -87,7 +87,7 @@ export class LogContent {
     this.hasHardState = true;
   }
 
-  #takeEntry(entry: Entry): string | undefined {
+  #handleEntry(entry: Entry): string | undefined {
     const { base, lastIndex } = this;
     if (entry.index < 1 || entry.index > lastIndex + 1) {
       return `entry ${entry.index} where ${lastIndex + 1} was next`;

@@ -41,14 +41,14 @@ export class PageCheck {
     while (at < data.length) {
       if (this.#isComplete) throw this.#bad(at, `${data.length - at} B after its end`);
       at += this.#headerBytes < PAGE_HEADER_BYTES
-        ? this.#takeHeader(data.subarray(at))
-        : this.#takePayload(data.subarray(at));
+        ? this.#handleHeader(data.subarray(at))
+        : this.#handlePayload(data.subarray(at));
       if (this.#headerBytes === PAGE_HEADER_BYTES && this.#payloadLeft === 0) this.#endPage(at);
     }
     this.#totalBytes += data.length;
   }
 
-  #takeHeader(data: Uint8Array): number {
+  #handleHeader(data: Uint8Array): number {
     const part = data.subarray(0, PAGE_HEADER_BYTES - this.#headerBytes);
     this.#header.set(part, this.#headerBytes);
     this.#headerBytes += part.length;
@@ -63,7 +63,7 @@ export class PageCheck {
     return part.length;
   }
 
-  #takePayload(data: Uint8Array): number {
+  #handlePayload(data: Uint8Array): number {
     const part = data.subarray(0, this.#payloadLeft);
     this.#crc = crc32(part, this.#crc);
     this.#payloadLeft -= part.length;

@@ -309,14 +309,14 @@ export class WriteAheadLog {
     try {
       appendAll(file, bytes);
     } catch (error) {
-      throw this.#settings.guard.failUnlessUndone(error, () => this.#takeBack(file));
+      throw this.#settings.guard.failUnlessUndone(error, () => this.#undoAppend(file));
     }
     this.#isSealed = false;
     this.#endBytes += bytes.length;
     if (bytes.length > KEPT_BUFFER_BYTES) this.#writer = new ByteWriter(FIRST_BUFFER_BYTES);
   }
 
-  #takeBack(file: AppendFile): void {
+  #undoAppend(file: AppendFile): void {
     file.truncate(this.#endBytes);
     // Before the sync: if the process ends there, the file must not look as if it had been put back.
     this.#settings.lock.note();

@@ -6,7 +6,7 @@ Deno.test("so many have their turn at once, the others in their order, also afte
   const begun: number[] = [];
   const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
   const results = ends.map(({ promise }, i) =>
-    turns.take(() => {
+    turns.run(() => {
       begun.push(i);
       return promise;
     })

@@ -86,7 +86,7 @@ export class HttpConnections {
   #acceptAll(): Promise<void> {
     return acceptAll<Deno.Conn>(
       this.#listener,
-      (connection) => this.#take(connection),
+      (connection) => this.#handleConnection(connection),
       ({ message, isShortage }) => {
         this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
         if (isShortage) this.#table.makeRoom();
@@ -138,7 +138,7 @@ export class HttpConnections {
     this.#table.closeAll();
   }
 
-  #take(socket: Deno.Conn): void {
+  #handleConnection(socket: Deno.Conn): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     const { handler } = this.#options;
     connection.server = this.#serve(

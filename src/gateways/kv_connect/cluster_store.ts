@@ -68,7 +68,7 @@ export class ClusterStore implements ConnectStore {
     const entries = read.ranges.reduce((sum, { limit }) => sum + limit, 0);
     if (entries <= MAX_RANGES) return await this.#reads.run(() => this.#joinedReads.read(read));
     const call = () => told(this.#calls.read(read));
-    return (await (entries > MAX_SHORT_ENTRIES ? this.#longReads.take(call) : call())).ranges;
+    return (await (entries > MAX_SHORT_ENTRIES ? this.#longReads.run(call) : call())).ranges;
   }
 
   write(atomic: Atomic) {
