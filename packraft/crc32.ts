@@ -13,7 +13,7 @@ let native: Crc32 | undefined;
 /** Below this one table is fastest: a native function has to be called, and seven more tables fetched from memory. */
 const SHORT_BYTES = 64;
 
-/** Eight tables of 256 words let the loop take eight bytes a round: about four times as fast as one byte a round. */
+/** Eight tables of 256 words let the loop take eight bytes a step: about four times as fast as one byte a step. */
 const TABLES = makeTables();
 
 /**
@@ -46,8 +46,8 @@ function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: numb
   const tables = TABLES;
   let crc = ~seed;
   let at = start;
-  const roundsEnd = end - start < SHORT_BYTES ? start : end - 7;
-  for (; at < roundsEnd; at += 8) {
+  const stepsEnd = end - start < SHORT_BYTES ? start : end - 7;
+  for (; at < stepsEnd; at += 8) {
     // The first byte has seven bytes behind it, so its table is the eighth.
     crc = (tables[0x700 + ((crc ^ (bytes[at] ?? 0)) & 0xff)] ?? 0) ^
       (tables[0x600 + ((crc >>> 8 ^ (bytes[at + 1] ?? 0)) & 0xff)] ?? 0) ^
@@ -62,7 +62,7 @@ function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: numb
   return ~crc >>> 0;
 }
 
-/** Table n holds, for each byte, its contribution when n more bytes follow it in the round. */
+/** Table n holds, for each byte, its contribution when n more bytes follow it in the step. */
 function makeTables(): Int32Array {
   const tables = new Int32Array(0x800);
   for (let byte = 0; byte < 0x100; byte++) {

@@ -9,9 +9,9 @@ import { medianOf } from "./latencies.ts";
 
 const HOST = "127.0.0.1";
 const ANSWER_BYTES = 16;
-/** The first rounds run unoptimised code on cold files and sockets, so they do not count. */
-const WARM_UP_ROUNDS = 20;
-const ROUNDS = 300;
+/** The first samples run unoptimised code on cold files and sockets, so they do not count. */
+const WARM_UP_SAMPLES = 20;
+const SAMPLES = 300;
 /** How long the measurement may take: a slow disk must not keep people waiting. */
 const LIMIT_MS = 1_500;
 
@@ -40,7 +40,7 @@ function measureSync(folder: string, bytes: Uint8Array): number {
   try {
     const timesMs: number[] = [];
     const startMs = performance.now();
-    for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++) {
+    for (let sample = 0; sample < WARM_UP_SAMPLES + SAMPLES; sample++) {
       const beganMs = performance.now();
       file.writeSync(bytes);
       file.syncDataSync();
@@ -66,7 +66,7 @@ async function measureExchange(bytes: Uint8Array): Promise<number> {
   const buffer = new Uint8Array(ANSWER_BYTES);
   const timesMs: number[] = [];
   const startMs = performance.now();
-  for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++) {
+  for (let sample = 0; sample < WARM_UP_SAMPLES + SAMPLES; sample++) {
     const beganMs = performance.now();
     await writeAll(near, bytes);
     await readBytes(near, buffer, ANSWER_BYTES);
@@ -101,5 +101,5 @@ async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promise<void>
 }
 
 function withoutWarmUp(timesMs: readonly number[]): readonly number[] {
-  return timesMs.length > 2 * WARM_UP_ROUNDS ? timesMs.slice(WARM_UP_ROUNDS) : timesMs;
+  return timesMs.length > 2 * WARM_UP_SAMPLES ? timesMs.slice(WARM_UP_SAMPLES) : timesMs;
 }

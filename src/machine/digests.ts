@@ -18,13 +18,13 @@ export function scrambled(number: number): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** A digest of `digest` and then `number`, a whole one up to 2^53-1: rounds of MurmurHash3. */
+/** A digest of `digest` and then `number`, a whole one up to 2^53-1: steps of MurmurHash3. */
 export function mixed(digest: number, number: number): number {
-  const low = round(digest, number | 0);
-  return number <= 0xffffffff ? low : round(low, Math.floor(number / 2 ** 32));
+  const low = mixStep(digest, number | 0);
+  return number <= 0xffffffff ? low : mixStep(low, Math.floor(number / 2 ** 32));
 }
 
-function round(hash: number, word: number): number {
+function mixStep(hash: number, word: number): number {
   const first = Math.imul(word, 0xcc9e2d51);
   const next = hash ^ Math.imul((first << 15) | (first >>> 17), 0x1b873593);
   return (Math.imul((next << 13) | (next >>> 19), 5) + 0xe6546b64) | 0;

@@ -18,9 +18,9 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   // cannot vote makes majorities larger and helps with none.
   if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
   const { matchIndex, catchUp: { upTo, beganMs } } = progress;
-  const roundMs = state.nowMs - beganMs;
+  const passMs = state.nowMs - beganMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, beganMs: state.nowMs };
-  if (!state.rules.isCaughtUp(matchIndex, upTo, roundMs, state.options.electionTimeoutMs.min)) return;
+  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const { members } = state.configuration;
   appendMembers(

@@ -51,7 +51,7 @@ export interface Progress {
    * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
    */
   doubt: { readonly round: number; readonly matchIndex: number } | undefined;
-  /** Of a learner: what it has to have for the present round of catching up, and when that began. */
+  /** Of a learner: what it has to have for the present pass of catching up, and when that began. */
   catchUp: { upTo: number; beganMs: number };
   /** Of one that is no member any more: how long it is still told so. */
   leavesMs: number | undefined;

@@ -63,7 +63,7 @@ export interface Rules {
   counts(role: Member["role"] | undefined): boolean;
   mayChangeMembers(commitIndex: number, termStartIndex: number, configurationIndex: number): boolean;
   levelToRaise(known: readonly number[]): number;
-  isCaughtUp(matchIndex: number, upTo: number, roundMs: number, electionTimeoutMinMs: number): boolean;
+  isCaughtUp(matchIndex: number, upTo: number, passMs: number, electionTimeoutMinMs: number): boolean;
   mayBegin(admission: number, round: number): boolean;
   mayBeNew(isVouchedFor: boolean, isToldOfPast: boolean): boolean;
   asksBeforeStanding(): boolean;
@@ -198,10 +198,10 @@ export const RAFT_RULES: Rules = {
    */
   levelToRaise: (known) => Math.min(...known),
 
-  /** A learner has caught up when all that the leader had at the beginning of a round arrived within an election
+  /** A learner has caught up when all that the leader had at the beginning of a pass arrived within an election
    * timeout: then the last step takes less time than a cluster may do without a leader (thesis, 4.2.1). */
-  isCaughtUp: (matchIndex, upTo, roundMs, electionTimeoutMinMs) =>
-    matchIndex >= upTo && roundMs <= electionTimeoutMinMs,
+  isCaughtUp: (matchIndex, upTo, passMs, electionTimeoutMinMs) =>
+    matchIndex >= upTo && passMs <= electionTimeoutMinMs,
 
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,

@@ -119,16 +119,16 @@ Deno.test("a learner that has all within an election timeout becomes a voter by 
   assertEquals(leader.view.commitIndex, 4);
 });
 
-Deno.test("thesis §4.2.1: one that takes longer for a round than an election timeout goes through another, with what came meanwhile", () => {
+Deno.test("thesis §4.2.1: one that takes longer for a pass than an election timeout goes through another, with what came meanwhile", () => {
   const leader = leaderWith([4]);
   passTime(leader, ELECTION_MIN_MS + HEARTBEAT_MS);
   leader.propose(1);
   leader.settle();
   acknowledge(leader, 4, 3);
-  assertEquals(shown(leader.view.configuration), "1 2 3 4?", "it has what the round began with, too late");
+  assertEquals(shown(leader.view.configuration), "1 2 3 4?", "it has what the pass began with, too late");
   passTime(leader, ELECTION_MIN_MS / 2);
   acknowledge(leader, 4, 3);
-  assertEquals(shown(leader.view.configuration), "1 2 3 4?", "of this round it has not all");
+  assertEquals(shown(leader.view.configuration), "1 2 3 4?", "of this pass it has not all");
   acknowledge(leader, 4, 4);
   assertEquals(shown(leader.view.configuration), "1 2 3 4");
 });
