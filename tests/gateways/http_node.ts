@@ -4,8 +4,8 @@
  * @module
  */
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode } from "../../src/gateways/mod.ts";
-import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
+import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
+import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 
 const HOST = "127.0.0.1";
@@ -37,7 +37,7 @@ export class HttpCluster implements AsyncDisposable {
     return this.config.nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
   }
 
-  async start(node: number, options: Partial<NodeOptions> = {}): Promise<void> {
+  async start(node: number, options: Partial<ServingOptions> = {}): Promise<void> {
     const running = await startNode({
       config: this.config,
       node,
@@ -78,7 +78,7 @@ export class HttpNode implements AsyncDisposable {
     this.#cluster = cluster;
   }
 
-  static async start(nodeCount = 1, options: Partial<NodeOptions> = {}): Promise<HttpNode> {
+  static async start(nodeCount = 1, options: Partial<ServingOptions> = {}): Promise<HttpNode> {
     const cluster = new HttpCluster(nodeCount);
     await cluster.start(1, options);
     return new HttpNode(cluster);

@@ -27,8 +27,9 @@ testOnLoopback(
 );
 
 testOnLoopback("a node draws a picture of its cluster, with members that never answered", async () => {
-  await using node = await HttpNode.start(2);
-  const { nodes, clusterId } = JSON.parse((await node.get("/page/picture")).text);
+  await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `our words for ${code}` });
+  const { nodes, clusterId, sentences } = JSON.parse((await node.get("/page/picture")).text);
+  assertMatch(sentences.at(-1), /; our words for onlyStaleReads\.$/);
   assertEquals(clusterId, "sight");
   assertEquals(nodes.map((one: { report: unknown; silence: string }) => [one.report !== null, one.silence]), [
     [true, ""],

@@ -5,6 +5,7 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
+import { DraftyError } from "../../packraft/mod.ts";
 import { LocalPort } from "../../src/node/local_port.ts";
 import type { ByteStream, Port, StreamUser } from "../../src/node/platform.ts";
 
@@ -70,7 +71,12 @@ Deno.test("each end learns that the other has gone", async () => {
   const reading = client.read(new Uint8Array(1));
   node.stream.close();
   assertEquals([await reading, await client.read(new Uint8Array(1))], [null, null]);
-  await assertRejects(() => client.write(new Uint8Array(1)), Error, "the node has closed the connection");
+  const error = await assertRejects(
+    () => client.write(new Uint8Array(1)),
+    DraftyError,
+    "the node has closed",
+  );
+  assertEquals(error.code, "connectionClosed");
   port.close(() => {});
   assertEquals(port.connect(), undefined);
 });
