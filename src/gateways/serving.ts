@@ -7,14 +7,16 @@
 import {
   type BareNode,
   type Log,
+  memorySharesOf,
   type NodeEnd,
   type NodeOptions,
   type RunningNode,
   TroubleLog,
 } from "../node/mod.ts";
 import { listenErrorOf } from "../platform/deno/listen.ts";
-import { followedAccess, lineLog, startNode as startBareNode } from "../platform/deno/mod.ts";
+import { followedAccess, lineLog, machineBytes, startNode as startBareNode } from "../platform/deno/mod.ts";
 import { type ClientPlatform, nameOf, runtimePlatform, tlsPlatform } from "../client/mod.ts";
+import type { ClusterAdviser } from "../explanation/advice.ts";
 import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
 import { clusterStatuses } from "../explanation/node_status.ts";
 import type { AccessPolicy } from "../access/mod.ts";
@@ -35,13 +37,19 @@ import { pageOf } from "./page/mod.ts";
 
 type MemberAddress = RunningNode["address"];
 
+/** The options of a node and of its gateways. */
+export interface ServingOptions extends NodeOptions {
+  /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
+  readonly adviseOnCluster?: ClusterAdviser;
+}
+
 /**
  * Starts a node on this machine: recovers its log, then listens.
  *
  * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
  * corruption, and for a port that is in use
  */
-export async function startNode(options: NodeOptions): Promise<RunningNode> {
+export async function startNode(options: ServingOptions): Promise<RunningNode> {
   const log = options.log ?? lineLog();
   const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
   const { access, stop } = await followedAccess(options.config, tell);
@@ -56,7 +64,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
 }
 
 /** The options of a node that knows who may do what. */
-type OptionsWithAccess = NodeOptions & { readonly access: AccessPolicy };
+type OptionsWithAccess = ServingOptions & { readonly access: AccessPolicy };
 
 async function startWithDoors(
   options: OptionsWithAccess,
@@ -90,7 +98,7 @@ function hasDatabases({ machine }: NodeOptions): boolean {
 
 /** The program's options come first, then the file, then what the cluster knows of the node. */
 function httpPortOf({ address, config, node }: NodeOptions, known: MemberAddress): number | undefined {
-  const portIn = (place?: MemberAddress) => place?.endpoints?.find(({ name }) => name === "http")?.port;
+  const portIn = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
   return portIn(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? portIn(known);
 }
 
@@ -108,11 +116,17 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
       callers,
       storeFor: (token) => new ClusterStore({ host, port: clientPort }, platform, token),
       databaseId: await databaseIdOf(options.config.clusterId),
+      // As much as half-sent frames get, but not the same bytes: stalled bodies must not close the other port.
+      bodyRoomBytes: memorySharesOf(options.config.limits.memoryBytes, machineBytes()).clientFrameBytes,
       clock: systemClock,
       metrics,
     })
     : undefined;
-  const page = pageOf({ node: options.node, address: { host, port: clientPort } }, platform);
+  const page = pageOf(
+    { node: options.node, address: { host, port: clientPort } },
+    platform,
+    options.adviseOnCluster,
+  );
   let listener: HttpListener | undefined;
   const front = new FrontDoor({
     databases,

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Member } from "../../packraft/mod.ts";
+import type { ClusterAdviser } from "../explanation/advice.ts";
 import { ClusterView, isLong, isSilent } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
@@ -31,7 +32,11 @@ export interface Moment {
   readonly earlier: readonly NodeReport[];
 }
 
-export function pictureOf(asked: readonly Asked[], { atMs, wallMs, configured, earlier }: Moment): Picture {
+export function pictureOf(
+  asked: readonly Asked[],
+  { atMs, wallMs, configured, earlier }: Moment,
+  advise?: ClusterAdviser,
+): Picture {
   const answers = new Map(
     asked.flatMap(({ answer }) => answer === undefined ? [] : [[answer.report.node, answer]]),
   );
@@ -50,7 +55,7 @@ export function pictureOf(asked: readonly Asked[], { atMs, wallMs, configured, e
     const member = view.memberOf(node);
     return {
       node,
-      ...placeOf(member, silent),
+      ...addressOf(member, silent),
       member: member?.role ?? null,
       silence: answer === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
       report: answer === undefined
@@ -68,7 +73,7 @@ export function pictureOf(asked: readonly Asked[], { atMs, wallMs, configured, e
     verdict: verdictOn(nodes, view.leader?.node ?? 0),
     leader: view.leader?.node ?? 0,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
-    sentences: explainCluster(cluster),
+    sentences: explainCluster(cluster, advise),
     nodes,
     deafness,
     paces: pacesOf([...answers.values()].map(({ sight }) => sight.paces), wallMs),
@@ -97,7 +102,7 @@ function reportsOf(
   };
 }
 
-function placeOf(member: Member | undefined, target: Target | undefined) {
+function addressOf(member: Member | undefined, target: Target | undefined) {
   const { host = target?.address.host ?? "", peerPort = 0, clientPort = target?.address.port ?? 0 } =
     member ?? {};
   const httpPort = member?.endpoints?.find(({ name }) => name === "http")?.port ?? 0;

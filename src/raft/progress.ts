@@ -51,7 +51,7 @@ export interface Progress {
    * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
    */
   doubt: { readonly round: number; readonly matchIndex: number } | undefined;
-  /** For a learner: the index that it must reach in the present round of catching up, and when that round began. */
+  /** For a learner: the index that it must reach in the present pass of catching up, and when that pass began. */
   catchUp: { upTo: number; beganMs: number };
   /** For a removed member: until when the leader still tells it so. */
   leavesMs: number | undefined;

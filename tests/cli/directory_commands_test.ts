@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { encodeMembership } from "../../packraft/mod.ts";
 import { onDirectory } from "../../src/cli/data_directory_argument.ts";
-import { CommandError } from "../../src/cli/errors.ts";
+import { CommandError, endOfError } from "../../src/cli/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { assertSpelling, run, SILENT_IO } from "./capture.ts";
 import { append, contentOf, directoryTest, flip } from "./node_directory.ts";
@@ -106,13 +106,13 @@ directoryTest(
 );
 
 directoryTest("drafty log says who the members are since an entry that changes them", async (path) => {
-  const place = { host: "127.0.0.1", life: 0, admission: 0 } as const;
+  const common = { host: "127.0.0.1", life: 0, admission: 0 } as const;
   const data = encodeMembership({
     clusterUid: "",
     hasAddresses: false,
     members: [
-      { ...place, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
-      { ...place, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
+      { ...common, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
+      { ...common, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
     ],
   });
   append(path, { index: 32, term: 2, kind: "configuration", data });
@@ -162,6 +162,6 @@ Deno.test("what the system refuses is told as that, and not as a bug", async () 
     });
     const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
     const error = await assertRejects(() => run(given, SILENT_IO), CommandError, advice);
-    assertEquals(error.exitCode, exitCode);
+    assertEquals(endOfError(error).exitCode, exitCode);
   }
 });

@@ -13,8 +13,8 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
   const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
     path.slice(ROOT.pathname.length)
   );
-  const places = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
-  assertEquals([...places].toSorted(), [
+  const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
+  assertEquals([...tops].toSorted(), [
     "CHANGELOG.md",
     "LICENSE",
     "README.md",
@@ -30,8 +30,8 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
 
 testOnProcesses("whatever a program can import says what it is for", async () => {
   const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
-  const { output } = await deno("doc", "--lint", ...Object.values<string>(exports));
-  assertEquals(output.match(/^error.*\n.*/gm), null);
+  const { success, output } = await deno("doc", "--lint", ...Object.values<string>(exports));
+  assertEquals([success, output.match(/^error.*\n.*/gm)], [true, null], output);
 });
 
 async function deno(...args: string[]): Promise<{ success: boolean; output: string }> {

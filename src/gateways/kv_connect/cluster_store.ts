@@ -68,7 +68,7 @@ export class ClusterStore implements ConnectStore {
     const entries = read.ranges.reduce((sum, { limit }) => sum + limit, 0);
     if (entries <= MAX_RANGES) return await this.#reads.run(() => this.#joinedReads.read(read));
     const call = () => told(this.#calls.read(read));
-    return (await (entries > MAX_SHORT_ENTRIES ? this.#longReads.take(call) : call())).ranges;
+    return (await (entries > MAX_SHORT_ENTRIES ? this.#longReads.run(call) : call())).ranges;
   }
 
   write(atomic: Atomic) {
@@ -130,6 +130,6 @@ async function told<Answer>(call: Promise<Answer>): Promise<Answer> {
 }
 
 function accessRefusalOf(error: unknown): Refusal | undefined {
-  if (error instanceof UnauthenticatedError) return new Refusal(401, error.message);
-  return error instanceof ForbiddenError ? new Refusal(403, error.message) : undefined;
+  if (error instanceof UnauthenticatedError) return new Refusal("unauthenticated", error.message);
+  return error instanceof ForbiddenError ? new Refusal("forbidden", error.message) : undefined;
 }
