@@ -50,6 +50,16 @@ export function failedChecks(
   return failed;
 }
 
+/** Whether this version gives a mutation a meaning: one key unless it is a range, and at most one end for what is set. */
+export function hasMeaning(mutation: Mutation): boolean {
+  const { kind, key } = mutation;
+  return kind === "deleteRange" || (key.length > 0 && (kind === "delete" || !hasSeveralEnds(mutation)));
+}
+
+function hasSeveralEnds({ expiresAtMs, ttlMs, lease }: Mutation): boolean {
+  return Math.sign(expiresAtMs) + Math.sign(ttlMs) + Math.sign(lease) > 1;
+}
+
 export class AtomicPlan {
   readonly #pairs: PairStore | undefined;
   readonly #leases: Leases;
@@ -143,8 +153,8 @@ export class AtomicPlan {
 
   #stepFor(mutation: Mutation): Step | Refusal {
     const { kind, key, before } = mutation;
+    if (!hasMeaning(mutation)) return "notUnderstood";
     if (kind === "deleteRange") return this.#deletePart({ from: key, before });
-    if (key.length === 0) return "notUnderstood";
     if (key.length > MAX_KEY_BYTES) return "keyTooLong";
     if (kind === "delete") return { kind, key };
     const end = this.#endOf(mutation);
@@ -187,7 +197,6 @@ export class AtomicPlan {
   }
 
   #endOf({ expiresAtMs, ttlMs, lease: id }: Mutation): EndSpec | undefined | Refusal {
-    if ([expiresAtMs, ttlMs, id].filter((number) => number > 0).length > 1) return "notUnderstood";
     if (expiresAtMs > 0) return { kind: WALL_CLOCK, atMs: expiresAtMs, lease: undefined };
     if (ttlMs > 0) {
       return { kind: ELAPSED, atMs: endAfter(this.#now.elapsedMs, ttlMs), lease: undefined };

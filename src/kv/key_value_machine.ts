@@ -38,6 +38,7 @@ import {
 import { AtomicPlan, failedChecks } from "./atomic.ts";
 import { CHANGE_LOG_BYTES } from "./change_log.ts";
 import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
+import { levelOfCommand } from "./command_levels.ts";
 import { endAfter, Lease, type Moment } from "./leases.ts";
 import { partsOfPair } from "./pair_store.ts";
 import { withPauses } from "./present_pairs.ts";
@@ -103,6 +104,10 @@ export class KeyValueMachine implements StateMachine {
   prepare(commands: readonly Uint8Array[]): void {
     const puts = commands.filter((command) => (command[0] ?? NO_PUT) !== NO_PUT);
     if (puts.length > 1) this.#state.spaces.native.pairs.prepare(puts);
+  }
+
+  levelOf(command: Uint8Array): number {
+    return levelOfCommand(command);
   }
 
   apply(command: Uint8Array, place: CommandPlace): Uint8Array {

@@ -81,6 +81,12 @@ export interface StateMachine {
   /**
    * Which feature level of the cluster a command needs; without it all commands are of the first version. What a later
    * version brings is refused until every member knows it: an earlier one would leave it undone, and have another state.
+   *
+   * Return `Infinity` for all that this version does not understand to the last byte: an unknown kind, an unknown value
+   * of a field, bytes at the end. The leader then refuses it. In the log it would do nothing here, and something on a
+   * node of a later version. So a machine that may ever get new commands needs this from its first version on.
+   *
+   * It goes by the bytes alone, changes nothing, and must not throw: the bytes are any client's.
    */
   levelOf?(command: Uint8Array): number;
 

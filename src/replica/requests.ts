@@ -21,6 +21,7 @@ import {
   type Write,
 } from "./asked.ts";
 import { explanationOf } from "./explanation.ts";
+import { refusalOfCommand } from "./level_gate.ts";
 import { newsFor, NewsStream } from "./news_stream.ts";
 import { ProposalQueue } from "./proposal_queue.ts";
 import { answersTo } from "./query_answers.ts";
@@ -34,7 +35,6 @@ import {
   hello,
   type HostFacts,
   leadershipLost,
-  needsHigherLevel,
   noConsole,
   noSpace,
   notLeader,
@@ -291,22 +291,14 @@ export class Requests<Asker> {
     if (request.answeredUpTo >= request.sequence) return this.#answer(asker, badSession(request));
     const refusal = request.type === "PutManyRequest" ? refusalOfPuts(request) : undefined;
     if (refusal !== undefined) return this.#answer(asker, refusal);
-    const neededVersion = request.type === "SubmitRequest" ? this.#missingLevel(request.command) : undefined;
-    if (neededVersion !== undefined) return this.#answer(asker, needsHigherLevel(neededVersion));
+    if (request.type === "SubmitRequest") {
+      const tooNew = refusalOfCommand(request.command, this.#store, this.#raft);
+      if (tooNew !== undefined) return this.#answer(asker, tooNew);
+    }
     if (this.#options.isDiskFull() && this.#raft.view().role === "leader") {
       return this.#answer(asker, noSpace());
     }
     if (this.#mayAsk(asker)) this.#proposals.add(asker, request, this.#store.ownRequests);
-  }
-
-  /** The version that every member has to have before this command can be in the log, if that is not so. */
-  #missingLevel(command: Uint8Array): string | undefined {
-    const { machine, levels } = this.#store;
-    const level = machine.levelOf?.(command) ?? 0;
-    // A server that does not lead may not know that the level was raised.
-    if (level === 0 || !this.#raft.isLeader) return undefined;
-    const { levels: raised = [] } = this.#raft.committedConfiguration;
-    return level <= raised.length ? undefined : levels[level - 1] ?? "";
   }
 
   #takeRead(asker: Asker, request: Read): void {

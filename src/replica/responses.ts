@@ -188,6 +188,22 @@ export function needsHigherLevel(neededVersion: string): ClientResponse {
   return error("notNow", "notDone", 0, message, "levelTooLow");
 }
 
+/** The leader cannot tell a command of a later version from a broken one, and cannot name that version. */
+export function unknownCommand(machine: string, command: Uint8Array): ClientResponse {
+  const start = command.length === 0 ? "" : ` that begins with 0x${command.subarray(0, 4).toHex()}`;
+  const message =
+    `the leader's version of "${machine}" does not understand a command of ${command.length} B` +
+    `${start}: mend the command, or start all members with a version that has it`;
+  return error("badRequest", "notDone", 0, message, "unknownCommand");
+}
+
+/** The log has a higher level than the leader knows to be committed. */
+export function levelIsRising(): ClientResponse {
+  const message =
+    `the feature level that this command needs is not committed yet; retry after ${RETRY_AFTER_MS} ms`;
+  return error("busy", "notDone", RETRY_AFTER_MS, message);
+}
+
 export function noSpace(): ClientResponse {
   return error(
     "noSpace",

@@ -44,6 +44,10 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "restore() without pages brings back the beginning", problemOf: badBeginning },
   { rule: "query() answers from the moment at which its first answer was taken", problemOf: movingAnswers },
   { rule: "prepare() changes nothing, whatever the commands", problemOf: changingPreparation },
+  {
+    rule: "levelOf() goes by the bytes alone, and a command that it does not know changes nothing",
+    problemOf: wrongLevel,
+  },
   { rule: "query() changes nothing, whatever the question", problemOf: changingQuestion },
   {
     rule: "subscribe() tells all that happens, once, and says when there is something",
@@ -231,6 +235,31 @@ function changingPreparation(trial: Trial): string | undefined {
     return `it threw: ${error}`;
   }
   return differenceOf(before, stateOf(machine, trial), "after prepare()");
+}
+
+function wrongLevel({ make, commands }: Trial): string | undefined {
+  const [machine, untouched] = [make(), make()];
+  if (machine.levelOf === undefined) return undefined;
+  for (const [at, command] of commands.entries()) {
+    let level: number;
+    try {
+      level = machine.levelOf(command);
+      if (level !== untouched.levelOf?.(command)) {
+        return `the level of ${shown(command)} depended on the state`;
+      }
+    } catch (error) {
+      return `it threw at ${shown(command)}: ${error}`;
+    }
+    if (level !== Infinity) applyAll(machine, [command], at);
+    else if (changesBeginning(make(), command)) return `${shown(command)} changed the state`;
+  }
+}
+
+/** No time passes, so only the command can change the state. */
+function changesBeginning(machine: StateMachine, command: Uint8Array): boolean {
+  const before = machine.digest;
+  machine.apply(command, { index: 1, digest: digestOf(command), timeMs: 0, elapsedMs: 0 });
+  return machine.digest !== before;
 }
 
 function changingQuestion(trial: Trial): string | undefined {

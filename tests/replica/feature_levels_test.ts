@@ -1,8 +1,9 @@
 /** A command that some member would not understand is refused until all of them do. */
-import { assertEquals } from "@std/assert";
-import type { ClientResponse } from "../../packraft/mod.ts";
+import { assertEquals, assertMatch } from "@std/assert";
+import { type ClientResponse, encodeMembership } from "../../packraft/mod.ts";
 import { ReplicatedState, type StateMachine } from "../../src/machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
+import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 import { acknowledgement, passTime, raftOptionsOf, votesFor } from "./options.ts";
 
@@ -18,7 +19,8 @@ const LEVELLED: StateMachine = {
   restore: () => {},
 };
 
-Deno.test("a command above the cluster's level is refused, with the version that all members need", () => {
+/** Node 1 of two, whose program knows one level. */
+function replicaOfTwo() {
   const answers: ClientResponse[] = [];
   const store = new ReplicatedState(LEVELLED);
   store.levels = ["0.2.0"];
@@ -52,6 +54,11 @@ Deno.test("a command above the cluster's level is refused, with the version that
     replica.flush();
   };
 
+  return { replica, answers, submit, hear };
+}
+
+Deno.test("a command above the cluster's level is refused, with the version that all members need", () => {
+  const { replica, submit, hear } = replicaOfTwo();
   passTime(replica, 0, 200);
   for (const vote of votesFor(1)) replica.receive(2, vote, { level: 0 });
   replica.flush();
@@ -63,3 +70,50 @@ Deno.test("a command above the cluster's level is refused, with the version that
   hear(1);
   assertEquals([submit(0), submit(1)], ["SubmitResponse", "SubmitResponse"]);
 });
+
+Deno.test("a command that comes just before the node wins its election does not slip into the log", () => {
+  const { replica, answers } = replicaOfTwo();
+  passTime(replica, 0, 200);
+  const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+  for (const vote of votesFor(1)) {
+    replica.flush();
+    if (vote.type === "RequestVoteResponse") {
+      replica.request("client", { type: "SubmitRequest", ...session, command: Uint8Array.of(1) });
+    }
+    replica.receive(2, vote, { level: 0 });
+  }
+  replica.flush();
+  assertEquals([replica.view().role, replica.view().lastLogIndex], ["leader", 1]);
+  assertEquals(answers.map((answer) => answer.type === "ErrorResponse" && answer.code), ["noLeader"]);
+});
+
+/** A leader that has these levels from the leader before it, and does not know yet that they are committed. */
+function heirOf(levels: readonly string[]) {
+  const parts = replicaOfTwo();
+  const { replica } = parts;
+  const data = encodeMembership({ ...replica.view().configuration, levels });
+  replica.receive(
+    2,
+    appendRequest({ term: 1, entries: [{ index: 1, term: 1, kind: "configuration", data }] }),
+  );
+  replica.flush();
+  passTime(replica, 0, 400);
+  for (const vote of votesFor(2)) replica.receive(2, vote);
+  replica.flush();
+  assertEquals(replica.view().role, "leader");
+  return parts;
+}
+
+for (
+  const [leader, levels, level] of [
+    ["a new leader", ["0.2.0"], 1],
+    ["a leader that is too old for its log", ["0.2.0", "0.3.0"], 2],
+  ] as const
+) {
+  Deno.test(`${leader} logs no command of a level that is not committed, and has the client ask again`, () => {
+    const { replica, submit } = heirOf(levels);
+    const { lastLogIndex } = replica.view();
+    assertMatch(`${submit(level)}`, /^busy: the feature level that this command needs is not committed yet/);
+    assertEquals(replica.view().lastLogIndex, lastLogIndex);
+  });
+}

@@ -40,13 +40,23 @@ Deno.test("a command is carried out once, and a retry is told its first result",
   assertEquals(fixture.ask("e", submission(0, PUT))?.type, "ErrorResponse");
 });
 
-Deno.test("what the machine does not understand is in the log, and does nothing", () => {
+Deno.test("what the machine does not understand stays out of the log", () => {
   const fixture = new Fixture([1]);
   fixture.wait(500);
-  const response = fixture.ask("a", submission(1, Uint8Array.of(9, 9)));
-  assert(response?.type === "SubmitResponse");
-  assertEquals([...response.result], [2, 0, 1, 0, 0, 0]);
-  assertEquals(fixture.replica.store.pairCount, 0);
+  const { lastLogIndex } = fixture.replica.view();
+  const response = fixture.ask("a", submission(1, Uint8Array.of(0, 200, 1)));
+  assert(response?.type === "ErrorResponse");
+  assertEquals([response.code, response.outcome, response.reason], [
+    "badRequest",
+    "notDone",
+    "unknownCommand",
+  ]);
+  assertEquals(
+    response.message,
+    `the leader's version of "key-value" does not understand a command of 3 B that begins with 0x00c801: ` +
+      "mend the command, or start all members with a version that has it",
+  );
+  assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
 });
 
 Deno.test("a question is answered as it is asked: linearizable, or from what there is", () => {

@@ -133,6 +133,20 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
     },
   ],
   [
+    /a command that it does not know changes nothing.*changed the state/,
+    "carries out what it says that it does not know",
+    class extends Texts {
+      levelOf = (command: Uint8Array) => command.length > 5 ? Infinity : 0;
+    },
+  ],
+  [
+    /levelOf\(\) goes by the bytes alone.*it threw/,
+    "throws when it is asked for the level of noise",
+    class extends Texts {
+      levelOf = (command: Uint8Array) => new DataView(command.slice().buffer).getUint32(0) * 0;
+    },
+  ],
+  [
     /no bytes make apply\(\) throw/,
     "throws at what is no text",
     class extends Texts {

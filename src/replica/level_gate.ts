@@ -1,0 +1,31 @@
+/**
+ * Keeps out of the log each command that some member would not understand (`src/raft/feature_levels.ts`). That member
+ * would leave it undone while others carry it out, and the states would differ.
+ *
+ * @module
+ */
+import type { ClientResponse } from "../../packraft/mod.ts";
+import type { ReplicatedState } from "../machine/mod.ts";
+import type { RaftServer } from "../raft/mod.ts";
+import { levelIsRising, needsHigherLevel, notLeader, unknownCommand } from "./responses.ts";
+
+/** The answer to a command that must not be proposed; undefined if it may be. */
+export function refusalOfCommand(
+  command: Uint8Array,
+  { machine, levels: known }: Pick<ReplicatedState, "machine" | "levels">,
+  raft: RaftServer,
+): ClientResponse | undefined {
+  const level = machine.levelOf?.(command) ?? 0;
+  if (level <= Math.min(known.length, raft.committedConfiguration.levels?.length ?? 0)) return undefined;
+  const { leader, configuration } = raft.view();
+  // The leader may know more. The command must not wait in the queue here: this server may lead by the next flush.
+  if (!raft.isLeader) return notLeader(leader, raft.addressOf(leader));
+  const neededVersion = known[level - 1];
+  // A new leader does not know yet that the level in its log is committed. If it is too old for that level, it ends as
+  // soon as it knows. Either way the next attempt may succeed.
+  const logged = configuration.levels?.length ?? 0;
+  if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
+  return neededVersion === undefined
+    ? unknownCommand(machine.name, command)
+    : needsHigherLevel(neededVersion);
+}

@@ -1,0 +1,59 @@
+/** The store says of each command that it does not understand that it needs a later version, and of no other. */
+import { assertEquals } from "@std/assert";
+import fc from "fast-check";
+import { MUTATION } from "../../packraft/mod.ts";
+import { KeyValueMachine } from "../../src/kv/mod.ts";
+import { bytes } from "./commands.ts";
+import { atomic, commandOf, mutation, resultIn } from "./store_commands.ts";
+
+const SET = atomic([mutation("set", "k", "v")]);
+/** Behind the kind of the command come the space and the counts of checks and of mutations. */
+const KIND_AT = 5;
+const KNOWN = [
+  Uint8Array.of(1, 107, 1, 118),
+  commandOf("delete", { key: bytes("k") }),
+  SET,
+  atomic([mutation("deleteRange", "")]),
+  atomic([mutation("set", "k", "v", { ttlMs: 5 })], { space: "db" }),
+  commandOf("grantLease", { ttlMs: 1 }),
+  commandOf("renewLease", { lease: 1 }),
+  commandOf("endLease", { lease: 1 }),
+  commandOf("dropSpace", { space: "db" }),
+  commandOf("deleteSome", { space: "", from: bytes("a"), before: bytes("b") }),
+];
+
+const levelOf = (command: Uint8Array) => new KeyValueMachine().levelOf(command);
+
+Deno.test("the commands of the first version need no level, and none with a byte more is known", () => {
+  for (const command of KNOWN) {
+    assertEquals([levelOf(command), levelOf(Uint8Array.of(...command, 0))], [0, Infinity], command.toHex());
+  }
+});
+
+Deno.test("whatever a later version may give a meaning is not known", () => {
+  const kinds = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
+  const unknown = {
+    "no bytes": new Uint8Array(),
+    "no kind": Uint8Array.of(0),
+    "a kind of command": Uint8Array.of(0, 200),
+    "a kind of mutation": SET.with(KIND_AT, kinds?.kind === "oneOf" ? kinds.names.length : 0),
+    "a flag": SET.with(-1, 2),
+    "two ends": atomic([mutation("set", "k", "v", { ttlMs: 5, lease: 5 })]),
+    "no key": atomic([mutation("set", "k"), mutation("delete", "")]),
+    "a lease of no time": commandOf("grantLease", { ttlMs: 0 }),
+    "the end of the native space": commandOf("dropSpace", { space: "" }),
+  };
+  for (const [what, command] of Object.entries(unknown)) assertEquals(levelOf(command), Infinity, what);
+});
+
+Deno.test("levelOf() knows exactly the commands that apply() understands", () => {
+  const change = fc.record({ at: fc.nat(30), byte: fc.oneof(fc.nat(8), fc.nat(255)) });
+  fc.assert(fc.property(fc.constantFrom(...KNOWN), change, (known, { at, byte }) => {
+    const command = known.with(at % known.length, byte);
+    const machine = new KeyValueMachine();
+    const result = machine.apply(command, { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });
+    // Puts and deletes have shorter results.
+    const isUnderstood = result.length <= 1 || resultIn(result).refusal !== "notUnderstood";
+    assertEquals(machine.levelOf(command), isUnderstood ? 0 : Infinity);
+  }));
+});
