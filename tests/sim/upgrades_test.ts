@@ -4,26 +4,34 @@
  * @module
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { judgeHistory } from "../../src/sim/run.ts";
 import { settingsOf } from "../../src/sim/settings.ts";
 import { Violation } from "../../src/sim/violation.ts";
 import { World } from "../../src/sim/world.ts";
+import { bytes } from "../kv/commands.ts";
+import { APPENDED_KEY, appending, teachAppending } from "../kv/later_command.ts";
 
 const NODES = [1, 2, 3];
 const OLD: readonly string[] = [];
 const NEW = ["9.0.0"];
 
+function storeOf(levels: readonly string[]): Store {
+  const store = Object.assign(new Store(), { levels });
+  if (levels === NEW) teachAppending(store.machine, NEW.length);
+  return store;
+}
+
 /** A cluster under load, on a network that loses messages, whose nodes can be started with another version. */
 class Upgrading {
   readonly world: World;
   readonly #levels = new Map<NodeId, readonly string[]>();
+  #sequence = 0;
 
   constructor(seed: number) {
-    const hooks = (node: NodeId) => ({
-      makeStore: () => Object.assign(new Store(), { levels: this.#levels.get(node) ?? OLD }),
-    });
+    const hooks = (node: NodeId) => ({ makeStore: () => storeOf(this.#levels.get(node) ?? OLD) });
     const settings = settingsOf(seed, { nodes: 3, spares: 0, clients: 3, faults: {} });
     this.world = new World({ seed, settings, mutant: { name: "", summary: "", origin: "", hooks } });
     this.world.setRestarts(false);
@@ -36,6 +44,34 @@ class Upgrading {
     this.#levels.set(node, levels);
     this.world.machine(node).start();
     this.world.advance(3_000);
+  }
+
+  /** Lets `node` lead, and sends it the new version's command. Returns "done", or the reason of the refusal. */
+  appendUnder(node: NodeId, text: string): string {
+    const session = { clientId: new Uint8Array(16).fill(9), sequence: ++this.#sequence, answeredUpTo: 0 };
+    for (let attempt = 0; attempt < 100; attempt++) {
+      const leader = this.world.leader();
+      if (leader !== 0 && leader !== node) this.#ask(leader, { type: "TransferRequest", to: node });
+      const answer = this.#ask(node, { type: "SubmitRequest", ...session, command: appending(text) });
+      if (answer?.type === "SubmitResponse") return "done";
+      if (answer?.type === "ErrorResponse" && answer.reason !== "") return answer.reason;
+      this.world.advance(100);
+    }
+    return "no answer";
+  }
+
+  /** What that command has made on each node. */
+  get appended(): string[] {
+    return NODES.map((node) =>
+      new TextDecoder().decode(this.world.machine(node).replica?.store.get(bytes(APPENDED_KEY)))
+    );
+  }
+
+  #ask(node: NodeId, request: ClientRequest): ClientResponse | undefined {
+    const answers: (ClientResponse | "refused")[] = [];
+    this.world.ask(0, node, request, (answer) => answers.push(answer));
+    this.world.advanceUntil(() => answers.length > 0, 1_000);
+    return answers.find((answer) => answer !== "refused");
   }
 
   /** How many nodes have it from their logs that the level was raised. */
@@ -52,9 +88,16 @@ for (let seed = 1; seed <= 6; seed++) {
       upgrading.startWith(node, levels);
       assertEquals(upgrading.raisedOn, 0);
     }
+    assertEquals(upgrading.appendUnder(2, "under an old leader"), "unknownCommand");
+    assertEquals(upgrading.appendUnder(1, "under a new leader"), "levelTooLow");
     upgrading.startWith(2, NEW);
     const { world } = upgrading;
     assert(world.advanceUntil(() => upgrading.raisedOn === 3, 30_000), "the level is not raised");
+    assertEquals(upgrading.appendUnder(2, "a"), "done");
+    upgrading.startWith(1, NEW); // it repeats its log
+    assertEquals(upgrading.appendUnder(1, "b"), "done");
+    world.advanceUntil(() => upgrading.appended.every((text) => text === "ab"), 30_000);
+    assertEquals(upgrading.appended, ["ab", "ab", "ab"]);
     const written = world.checker.committedUpTo;
     assert(
       world.advanceUntil(() => world.checker.committedUpTo > written + 10, 30_000),
