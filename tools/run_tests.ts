@@ -20,7 +20,7 @@ const LONG_SIMULATIONS = [
   "sim_jobs_test.ts",
 ];
 /** They start many nodes one after the other. */
-const LONG_WAITS = ["bench_command_test.ts", "offline_test.ts"];
+const LONG_WAITS = ["bench_command_test.ts", "making_test.ts", "offline_test.ts"];
 /** The classroom is one-shot in any case; the others are not about messages between nodes. */
 const NOT_ONE_SHOT = [
   "alerts_test.ts",
