@@ -286,7 +286,11 @@ async function main(): Promise<void> {
     return given.json ? console.log(JSON.stringify(result)) : showCrowd(result);
   }
   const afterwardsMs = given.afterwards === undefined ? AFTERWARDS_MS : Number(given.afterwards) * 1_000;
-  const cost = await measureStrangers(Number(given.seconds ?? DEFAULT_SECONDS), given.only, afterwardsMs);
+  const cost = await measureStrangers(
+    Number(given.seconds ?? DEFAULT_SECONDS),
+    given.only?.toString(),
+    afterwardsMs,
+  );
   if (given.json) return console.log(JSON.stringify(cost));
   const { beforeMb, highestMb, afterwardsMb, alone, beside, terms } = cost;
   console.log(

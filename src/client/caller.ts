@@ -22,7 +22,8 @@ import { Troubles } from "./troubles.ts";
 export interface CallerOptions extends ServersOptions {
   readonly timeoutMs: number;
   readonly onRedirect: Shared["onRedirect"];
-  /** Decides what follows each attempt. Only the simulator passes another class, to watch it or to give it a bug. */
+  readonly onRetry?: Shared["onRetry"];
+  /** Decides what follows each attempt. Only the simulator passes another class: one with a bug. */
   readonly Progress?: typeof RequestProgress;
 }
 
@@ -36,7 +37,7 @@ export class Caller {
   #group: PutGroup<CallUser> | undefined;
 
   constructor(options: CallerOptions) {
-    const { platform, onRedirect, servers: [first] } = options;
+    const { platform, onRedirect, onRetry, servers: [first] } = options;
     if (first === undefined) throw new RequestError("servers is empty; give at least one address");
     this.#options = options;
     this.#firstServer = first;
@@ -47,6 +48,7 @@ export class Caller {
       search: new LeaderSearch(platform),
       troubles: new Troubles(),
       onRedirect,
+      onRetry,
     };
   }
 

@@ -37,6 +37,8 @@ export interface Shared {
   readonly search: LeaderSearch;
   readonly troubles: Troubles;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
+  /** Called after each attempt that another one follows, if there is time. */
+  readonly onRetry: (() => void) | undefined;
 }
 
 export interface Call {
@@ -109,6 +111,7 @@ export class Pursuit {
     const decision = this.#progress.after(server, attempt);
     this.#noteTrouble(server, attempt);
     this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
+    if (decision.kind === "try" || decision.kind === "pause") this.#shared.onRetry?.();
     switch (decision.kind) {
       case "done":
         return this.#end(() => user.answered(outcome.kind === "answered" ? outcome.responses : []));

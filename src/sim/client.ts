@@ -1,53 +1,69 @@
 /**
- * A simulated client: it reads and writes, follows redirects, and retries with the same sequence until it has an
- * answer or gives up without knowing. What it saw goes into the history that is judged at the end.
+ * A simulated program. It chooses what to ask, and notes what it is told in the history that is judged at the end.
+ *
+ * The client that ships does all the rest: connections, sessions, redirects, retries and deadlines. The program calls
+ * it just beneath the promises of `DraftyClient`, because a simulated world cannot wait for those.
  *
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import type { NodeId } from "../raft/mod.ts";
+import { Caller } from "../client/caller.ts";
+import { RequestProgress } from "../client/decisions.ts";
+import { ClientError, OutcomeUnknownError } from "../client/errors.ts";
+import type { EventPlatform } from "../client/event_platform.ts";
+import type { ServerAddress } from "../client/platform.ts";
+import { DELETE, PUT, SUBMIT, Write, type WriteKind, Writer } from "../client/writes.ts";
 import type { EventQueue } from "../platform/virtual/event_queue.ts";
-import type { HistoryRecorder } from "./history.ts";
+import type { Process } from "../platform/virtual/process.ts";
 import type { Random } from "../platform/virtual/random.ts";
+import type { NodeId } from "../raft/mod.ts";
+import type { HistoryRecorder } from "./history.ts";
+import type { Mutant } from "./mutant.ts";
+import { Violation } from "./violation.ts";
 
 const ATTEMPT_TIMEOUT_MS = 400;
-const PAUSE_MS = 25;
 const DEADLINE_MS = 4_000;
-const MAX_REDIRECTS = 5;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+
+/** What an operator would write into the configuration of a program now. */
+export interface ClientConfiguration {
+  /** By node, from node 1. */
+  readonly servers: readonly ServerAddress[];
+  /** Empty while the cluster has none. */
+  readonly clusterUid: string;
+}
 
 /** What a client needs of its world. */
 export interface ClientWorld {
   readonly queue: EventQueue;
   readonly history: HistoryRecorder;
   readonly nodes: readonly NodeId[];
-  /** Asks a node; `answered` may be called any number of times; `"refused"` means that nobody listens there. */
-  ask(
-    client: number,
-    node: NodeId,
-    request: ClientRequest,
-    answered: (response: ClientResponse | "refused") => void,
-  ): void;
+  readonly mutant: Mutant | undefined;
+  clientConfiguration(): ClientConfiguration;
 }
 
 export interface ClientSettings {
   readonly keys: number;
   readonly thinkMs: number;
   readonly inFlight: number;
+  /**
+   * Whether its connections behave as TCP does. If not, a request may arrive twice, so a write that one node has refused
+   * may still be done.
+   */
+  readonly hasTcp: boolean;
 }
 
-/** One operation on its way. */
-interface Operation {
-  /** Undefined for an operation that is not in the history. */
-  readonly historyId: number | undefined;
-  readonly request: ClientRequest;
-  readonly deadlineMs: number;
-  attempt: number;
-  redirects: number;
-  isOver: boolean;
-  readonly onOver: ((outcome: ClientResponse | "unknown") => void) | undefined;
+/** Hears the answer, or that none came in time. */
+export type OnOver = (outcome: ClientResponse | "unknown") => void;
+
+/** The client with one configuration, and how many calls it has under way. */
+interface Started {
+  readonly configuration: ClientConfiguration;
+  readonly caller: Caller;
+  readonly writer: Writer;
+  underWay: number;
 }
 
 export class SimClient {
@@ -56,23 +72,22 @@ export class SimClient {
   readonly #world: ClientWorld;
   readonly #settings: ClientSettings;
   readonly #random: Random;
-  #clientId = new Uint8Array(16);
-  #incarnation = 0;
-  #nextSequence = 1;
-  #answeredUpTo = 0;
-  readonly #answered = new Set<number>();
+  readonly #process: Process;
+  readonly #platform: EventPlatform;
+  #started: Started;
   #underWay = 0;
   #valueCount = 0;
   #isStopped = false;
-  #target: NodeId;
+  #isForLeader = false;
 
-  constructor(id: number, world: ClientWorld, settings: ClientSettings, random: Random) {
+  constructor(id: number, world: ClientWorld, settings: ClientSettings, random: Random, process: Process) {
     this.id = id;
     this.#world = world;
     this.#settings = settings;
     this.#random = random;
-    this.#target = random.pick(world.nodes);
-    this.#newSession();
+    this.#process = process;
+    this.#platform = world.mutant?.client?.platform?.(process) ?? process;
+    this.#started = this.#startClient(world.clientConfiguration());
   }
 
   /** Goes on with operations until stopped. */
@@ -89,49 +104,46 @@ export class SimClient {
     return this.#underWay === 0;
   }
 
-  put(key: string, onOver?: (outcome: ClientResponse | "unknown") => void, value = this.#newValue()): void {
-    const session = this.#nextWrite();
-    const request = {
-      type: "PutRequest",
-      ...session,
-      key: encoder.encode(key),
-      value: encoder.encode(value),
-    } as const;
-    this.#begin(
-      request,
-      this.#world.history.invoke({ client: this.id, key, kind: "put", input: value }),
-      onOver,
-    );
+  put(key: string, onOver?: OnOver, value = this.#newValue()): void {
+    const historyId = this.#world.history.invoke({ client: this.id, key, kind: "put", input: value });
+    this.#write(PUT, encoder.encode(key), encoder.encode(value), historyId, onOver);
   }
 
-  delete(key: string, onOver?: (outcome: ClientResponse | "unknown") => void): void {
-    const request = { type: "DeleteRequest", ...this.#nextWrite(), key: encoder.encode(key) } as const;
-    this.#begin(request, this.#world.history.invoke({ client: this.id, key, kind: "delete" }), onOver);
+  delete(key: string, onOver?: OnOver): void {
+    const historyId = this.#world.history.invoke({ client: this.id, key, kind: "delete" });
+    this.#write(DELETE, encoder.encode(key), undefined, historyId, onOver);
   }
 
-  get(key: string, onOver?: (outcome: ClientResponse | "unknown") => void): void {
-    // Any node may serve a read, or only the leader: both must see every write that was answered before.
-    const mode = this.#random.chance(0.4) ? "any" : "leader";
-    const request = { type: "GetRequest", key: encoder.encode(key), mode } as const;
-    this.#begin(request, this.#world.history.invoke({ client: this.id, key, kind: "get" }), onOver);
+  get(key: string, onOver?: OnOver): void {
+    const historyId = this.#world.history.invoke({ client: this.id, key, kind: "get" });
+    this.#read({ type: "GetRequest", key: encoder.encode(key), mode: this.#readMode() }, historyId, onOver);
   }
 
-  /** Any other command, or question, to the store. The caller judges the result. */
-  submit(command: Uint8Array, onOver: (outcome: ClientResponse | "unknown") => void): void {
-    this.#begin({ type: "SubmitRequest", ...this.#nextWrite(), command }, undefined, onOver);
+  /** Any other command, or question, to the store. The caller judges what comes of it. */
+  submit(command: Uint8Array, onOver: OnOver): void {
+    this.#write(SUBMIT, command, undefined, undefined, onOver);
   }
 
-  query(question: Uint8Array, onOver: (outcome: ClientResponse | "unknown") => void): void {
-    const mode = this.#random.chance(0.4) ? "any" : "leader";
-    this.#begin({ type: "QueryRequest", question, mode }, undefined, onOver);
+  query(question: Uint8Array, onOver: OnOver): void {
+    this.#read({ type: "QueryRequest", question, mode: this.#readMode() }, undefined, onOver);
+  }
+
+  /** Makes the calls of `begin` in one turn of the program, so that their puts travel together. */
+  together(begin: () => void): void {
+    this.#process.take(begin);
   }
 
   /** The next request goes to this node first. */
   prefer(node: NodeId): void {
-    this.#target = node;
+    this.#process.take(() => {
+      this.#maybeRestart();
+      const { caller, configuration } = this.#started;
+      caller.expectLeaderAt(configuration.servers[node - 1] as ServerAddress);
+    });
+    this.#isForLeader = true;
   }
 
-  // ------------------------------------------------------------------------------------------- within
+  // ------------------------------------------------------------------------------------- what it chooses
 
   #think(): void {
     const pauseMs = -Math.log(1 - this.#random.next()) * this.#settings.thinkMs;
@@ -143,103 +155,113 @@ export class SimClient {
   }
 
   #beginAny(): void {
-    const key = `k${this.#random.below(this.#settings.keys)}`;
+    const anyKey = () => `k${this.#random.below(this.#settings.keys)}`;
     const dice = this.#random.next();
-    if (dice < 0.45) this.get(key);
-    else if (dice < 0.85) this.put(key);
-    else this.delete(key);
+    if (dice < 0.45) this.get(anyKey());
+    else if (dice < 0.8) this.put(anyKey());
+    else if (dice < 0.85) this.together(() => [anyKey(), anyKey()].forEach((key) => this.put(key)));
+    else this.delete(anyKey());
   }
 
-  #begin(request: ClientRequest, historyId: number | undefined, onOver: Operation["onOver"]): void {
-    this.#underWay++;
-    const deadlineMs = this.#world.queue.nowMs + DEADLINE_MS;
-    const operation = { historyId, request, deadlineMs, attempt: 0, redirects: 0, isOver: false, onOver };
-    this.#world.queue.at(deadlineMs, () => this.#giveUp(operation));
-    this.#attempt(operation, this.#target);
-  }
-
-  #attempt(operation: Operation, node: NodeId): void {
-    if (operation.isOver) return;
-    const attempt = ++operation.attempt;
-    if (attempt > 1) this.counts.retries++;
-    this.#world.ask(this.id, node, operation.request, (response) => {
-      if (!operation.isOver) this.#handle(operation, attempt, node, response);
-    });
-    this.#world.queue.after(ATTEMPT_TIMEOUT_MS, () => {
-      if (operation.attempt === attempt) this.#attempt(operation, this.#random.pick(this.#world.nodes));
-    });
-  }
-
-  #handle(operation: Operation, attempt: number, node: NodeId, response: ClientResponse | "refused"): void {
-    if (response === "refused" || response.type === "ErrorResponse") {
-      if (response !== "refused" && response.code === "staleSequence") return this.#giveUp(operation);
-      // An answer to an earlier attempt must not start another one beside the present.
-      if (operation.attempt === attempt) this.#attemptLater(operation);
-    } else if (response.type === "RedirectResponse") {
-      if (operation.attempt !== attempt) return;
-      if (++operation.redirects > MAX_REDIRECTS || response.leader === node) this.#attemptLater(operation);
-      else this.#attempt(operation, response.leader);
-    } else {
-      this.#target = node;
-      this.#finish(operation, response);
-    }
-  }
-
-  #attemptLater(operation: Operation): void {
-    const attempt = ++operation.attempt; // the timeout of the attempt that failed is void
-    operation.redirects = 0;
-    this.#world.queue.after(PAUSE_MS * (0.5 + this.#random.next()), () => {
-      if (operation.attempt === attempt) this.#attempt(operation, this.#random.pick(this.#world.nodes));
-    });
-  }
-
-  #finish(operation: Operation, response: ClientResponse): void {
-    operation.isOver = true;
-    this.#underWay--;
-    this.counts.ok++;
-    const { request, historyId } = operation;
-    if (historyId !== undefined) this.#world.history.complete(historyId, outputOf(response));
-    if ("sequence" in request) this.#noteAnswered(request);
-    operation.onOver?.(response);
-  }
-
-  /** The outcome stays unknown: it may take effect at any time from its call on, or never. */
-  #giveUp(operation: Operation): void {
-    if (operation.isOver) return;
-    operation.isOver = true;
-    this.#underWay--;
-    this.counts.unknown++;
-    if ("sequence" in operation.request) this.#newSession();
-    operation.onOver?.("unknown");
-  }
-
-  #noteAnswered(write: { readonly clientId: Uint8Array; readonly sequence: number }): void {
-    if (write.clientId !== this.#clientId) return; // of an earlier session
-    this.#answered.add(write.sequence);
-    while (this.#answered.delete(this.#answeredUpTo + 1)) this.#answeredUpTo++;
-  }
-
-  #nextWrite(): { clientId: Uint8Array; sequence: number; answeredUpTo: number } {
-    return { clientId: this.#clientId, sequence: this.#nextSequence++, answeredUpTo: this.#answeredUpTo };
-  }
-
-  #newSession(): void {
-    this.#clientId = new Uint8Array(16);
-    new DataView(this.#clientId.buffer).setUint32(0, this.id);
-    new DataView(this.#clientId.buffer).setUint32(4, ++this.#incarnation);
-    this.#nextSequence = 1;
-    this.#answeredUpTo = 0;
-    this.#answered.clear();
+  /** Any node may serve a read, or only the leader: both must see every write that was answered before. */
+  #readMode(): "any" | "leader" {
+    return !this.#isForLeader && this.#random.chance(0.4) ? "any" : "leader";
   }
 
   /** Every value is written once only, so that a read says which write it saw. */
   #newValue(): string {
     return `v${this.id}.${++this.#valueCount}`;
   }
+
+  // ----------------------------------------------------------------------------------------- its calls
+
+  #write(
+    { requestOf }: WriteKind<unknown>,
+    subject: Uint8Array,
+    value: Uint8Array | undefined,
+    historyId: number | undefined,
+    onOver: OnOver | undefined,
+  ): void {
+    this.#call(historyId, onOver, ({ caller, writer }, answered, failed) => {
+      const kind = { requestOf, resultOf: (response: ClientResponse | undefined) => response };
+      new Write(writer, kind, caller.limits(), answered, failed).send(subject, value);
+    });
+  }
+
+  #read(request: ClientRequest, historyId: number | undefined, onOver: OnOver | undefined): void {
+    this.#call(historyId, onOver, ({ caller }, answered, failed) => {
+      caller.call(request, caller.limits(), { answered: ([response]) => answered(response), failed });
+    });
+  }
+
+  #call(
+    historyId: number | undefined,
+    onOver: OnOver | undefined,
+    begin: (
+      started: Started,
+      answered: (response: ClientResponse | undefined) => void,
+      failed: (error: unknown) => void,
+    ) => void,
+  ): void {
+    const started = this.#started;
+    const end = (outcome: ClientResponse | "unknown") => {
+      this.#underWay--;
+      if (--started.underWay === 0 && started !== this.#started) started.caller.close();
+      onOver?.(outcome);
+    };
+    const answered = (response: ClientResponse | undefined) => {
+      this.counts.ok++;
+      if (historyId !== undefined) this.#world.history.complete(historyId, outputOf(response));
+      end(response ?? "unknown");
+    };
+    const failed = (error: unknown) => {
+      this.#noteFailure(historyId, error);
+      this.#maybeRestart();
+      end("unknown");
+    };
+    this.#underWay++;
+    started.underWay++;
+    this.#isForLeader = false;
+    this.#process.take(() => begin(started, answered, failed));
+  }
+
+  /** A client that says that nothing was done must be right: the call is taken out of the history. */
+  #noteFailure(historyId: number | undefined, error: unknown): void {
+    if (!(error instanceof ClientError)) throw new Violation("no-crash", `client ${this.id} fails: ${error}`);
+    this.counts.unknown++;
+    const isSurelyNotDone = this.#settings.hasTcp && !(error instanceof OutcomeUnknownError);
+    if (isSurelyNotDone && historyId !== undefined) this.#world.history.drop(historyId);
+  }
+
+  /** All nodes may have moved, or the client may have met another cluster first. Then only a new configuration helps. */
+  #maybeRestart(): void {
+    const before = this.#started;
+    const configuration = this.#world.clientConfiguration();
+    if (JSON.stringify(configuration) === JSON.stringify(before.configuration)) return;
+    this.#started = this.#startClient(configuration);
+    if (before.underWay === 0) before.caller.close();
+  }
+
+  #startClient(configuration: ClientConfiguration): Started {
+    const platform = this.#platform;
+    const { Progress = RequestProgress } = this.#world.mutant?.client ?? {};
+    const caller = new Caller({
+      servers: this.#random.shuffled(configuration.servers),
+      cluster: { id: "", uid: configuration.clusterUid },
+      timeoutMs: DEADLINE_MS,
+      attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
+      isOneShot: false,
+      onRedirect: undefined,
+      onRetry: () => this.counts.retries++,
+      platform,
+      Progress,
+    });
+    return { configuration, caller, writer: new Writer(caller, undefined, platform), underWay: 0 };
+  }
 }
 
 /** What the history holds of an answer. */
-function outputOf(response: ClientResponse): string | boolean | undefined {
-  if (response.type === "GetResponse") return response.found ? decoder.decode(response.value) : undefined;
-  return response.type === "DeleteResponse" ? response.found : undefined;
+function outputOf(response: ClientResponse | undefined): string | boolean | undefined {
+  if (response?.type === "GetResponse") return response.found ? decoder.decode(response.value) : undefined;
+  return response?.type === "DeleteResponse" ? response.found : undefined;
 }

@@ -6,7 +6,7 @@
 import { ClientError, DraftyClient, OutcomeUnknownError } from "../client/mod.ts";
 import { Random } from "../platform/virtual/random.ts";
 import { addressAt } from "./beginnings.ts";
-import { type ClientBug, VirtualClientPlatform } from "./library_platform.ts";
+import { VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "./world.ts";
 
 /** The longest chain of promises between an event and what a client makes of it. */
@@ -25,11 +25,11 @@ export class LibraryClient {
   readonly #platform: VirtualClientPlatform;
   #client: DraftyClient;
 
-  constructor(id: number, seed: number, world: World, bug: ClientBug) {
+  constructor(id: number, seed: number, world: World) {
     this.#id = id;
     this.#world = world;
     this.#random = new Random(seed, `library client ${id}`);
-    this.#platform = new VirtualClientPlatform(world.process(0, `client ${id}`), bug);
+    this.#platform = new VirtualClientPlatform(world.process(`client ${id}`));
     this.#client = this.#connect(0);
   }
 

@@ -1,13 +1,12 @@
 /**
- * A seed with the real client library in the place of the simulator's simple clients. The library returns promises, so
- * this run lets them have their turns after each event that has told a client something.
+ * A seed whose programs use `DraftyClient` itself, through its promises. Other seeds call the client just beneath them.
+ * This run lets promises have their turns after each event that has told a client something.
  *
  * @module
  */
 import { Random } from "../platform/virtual/random.ts";
 import { firstPort } from "./beginnings.ts";
 import { LibraryClient } from "./library_client.ts";
-import type { ClientBug } from "./library_platform.ts";
 import {
   failureFrom,
   judgeHistory,
@@ -22,16 +21,16 @@ import type { World } from "./world.ts";
 
 /** How long a client may take to write something when a majority is well. */
 const SERVICE_LIMIT_MS = 20_000;
-/** The simple clients that probe the healed cluster have lower numbers. */
+/** The clients that probe the healed cluster have lower numbers. */
 const FIRST_CLIENT = 101;
 
 /** Equal arguments give equal results. */
-export async function runWithLibrary(options: RunOptions, bug: ClientBug = {}): Promise<RunResult> {
+export async function runWithLibrary(options: RunOptions): Promise<RunResult> {
   const { seed } = options;
   const { world, plan } = prepareRun(options);
   const clients = Array.from(
     { length: world.settings.clients },
-    (_, i) => new LibraryClient(FIRST_CLIENT + i, seed, world, bug),
+    (_, i) => new LibraryClient(FIRST_CLIENT + i, seed, world),
   );
   const failure = await runPhases(world, clients, seed).then(
     () => undefined,

@@ -154,10 +154,12 @@ export class Machine {
     });
     this.hasDisk = true;
     this.#state = "up";
-    node.listenAt({
-      peer: streams.open(process, listensAt.peerPort),
-      client: streams.open(process, listensAt.clientPort),
-    });
+    const [peer, client] = [
+      streams.open(process, listensAt.peerPort),
+      streams.open(process, listensAt.clientPort),
+    ];
+    client.wrap = this.#hooks.clientStream;
+    node.listenAt({ peer, client });
   }
 
   #makeReplica(process: Process, ...[options, output, nowMs, steadyMs]: Parameters<MakeReplica>) {

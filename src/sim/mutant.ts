@@ -5,9 +5,11 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
+import type { RequestProgress } from "../client/decisions.ts";
+import type { EventPlatform } from "../client/event_platform.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
-import type { Platform } from "../node/platform.ts";
+import type { ByteStream, Platform } from "../node/platform.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../raft/mod.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { SimDisk } from "../platform/virtual/disk.ts";
@@ -27,6 +29,8 @@ export interface Mutant {
   readonly rules?: Partial<Rules>;
   /** What is done at a node's seams; made once for each node of a run, so that it may remember. */
   readonly hooks?: (node: NodeId) => MutantHooks;
+  /** What is wrong with the clients. */
+  readonly client?: ClientHooks;
   /** Whether a sync lies: returns without having made anything durable. */
   readonly lyingSync?: boolean;
   /** Whether ages go by the clock of elections, which may stand still, run slow and be set. */
@@ -39,11 +43,20 @@ export interface Mutant {
   readonly settings?: SettingsOverride;
 }
 
+export interface ClientHooks {
+  /** What decides after each attempt, instead of `RequestProgress`. */
+  readonly Progress?: typeof RequestProgress;
+  /** What each client is given instead of its platform. */
+  readonly platform?: (platform: EventPlatform) => EventPlatform;
+}
+
 export interface MutantHooks {
   /** Something done to a node's disk before anything uses it. */
   readonly disk?: (disk: SimDisk) => void;
   /** What each process of a node is given instead of its platform. */
   readonly platform?: (platform: Platform) => Platform;
+  /** What a node is given instead of each connection of a client. */
+  readonly clientStream?: (stream: ByteStream) => ByteStream;
   /** A state machine with a bug. */
   readonly makeStore?: () => Store;
   /** What is written instead of `persist`. */

@@ -120,7 +120,7 @@ export function failureFrom(error: unknown, world: World): Failure {
 }
 
 function safetyPhase(world: World): void {
-  for (let i = 0; i < world.settings.clients; i++) world.addClient().start();
+  for (let i = 0; i < world.settings.clients; i++) world.addClient({ hasTcp: i % 2 === 1 }).start();
   for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
   world.advance(world.settings.safetyMs);
   for (const client of [...world.clients, ...world.storeClients]) client.stop();

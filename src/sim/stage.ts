@@ -17,6 +17,7 @@ import { type FaultRates, NO_FAULTS } from "./settings.ts";
 import { type SingleRequest, SingleRequests } from "./single_requests.ts";
 import { StageDirectories } from "./stage_directories.ts";
 import { StageMembers } from "./stage_members.ts";
+import { StagePrograms } from "./stage_programs.ts";
 import { StageStore } from "./stage_store.ts";
 import { StageWallClocks } from "./stage_wall_clocks.ts";
 import { Violation } from "./violation.ts";
@@ -41,6 +42,7 @@ export class Stage {
   readonly directories: StageDirectories;
   /** Atomics, leases and watches. */
   readonly store: StageStore;
+  readonly programs: StagePrograms;
   readonly wallClocks: StageWallClocks;
   /** For what a scenario leaves to chance itself. */
   readonly random: Random;
@@ -61,6 +63,7 @@ export class Stage {
     this.random = new Random(seed, "scenario");
     this.#client = world.addClient();
     this.store = new StageStore(world, this.#client, this);
+    this.programs = new StagePrograms(world);
     this.wallClocks = new StageWallClocks(world);
     world.setRestarts(false);
     world.streams.watch = this.#letters.watch;
@@ -434,14 +437,11 @@ export class Stage {
   ): ClientResponse {
     this.#keys.add(key);
     if (at !== undefined) this.#client.prefer(at);
-    let outcome: ClientResponse | "unknown" | undefined;
-    begin((answer) => outcome = answer);
-    this.until(what, () => outcome !== undefined);
-    // Assigned in a callback, which the type checker does not see.
-    const answer = outcome as ClientResponse | "unknown" | undefined;
-    if (answer === undefined || answer === "unknown") {
-      throw new Violation("expectation", `${what}, and gives up without an answer`);
-    }
-    return answer;
+    const outcomes: (ClientResponse | "unknown")[] = [];
+    begin((outcome) => outcomes.push(outcome));
+    this.until(what, () => outcomes.length > 0);
+    const [answer = "unknown"] = outcomes;
+    if (answer !== "unknown") return answer;
+    throw new Violation("expectation", `${what}, and gives up without an answer`);
   }
 }

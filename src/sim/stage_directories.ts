@@ -71,7 +71,7 @@ export class StageDirectories {
     const speaker = { from: node, life: 0, wallMs: 0, level: 0, luid: "elsewhere" };
     const envelope = { clusterId: "sim", clusterUid: "", to, ...speaker, ...nowhere };
     const message = { type: "RejoinRequest", term: 0, round } as const;
-    const elsewhere = this.#world.process(node, `node ${node} elsewhere`);
+    const elsewhere = this.#world.process(`node ${node} elsewhere`, { end: node });
     const stream = this.#world.streams.openLoosely(elsewhere, this.#world.machine(to).port);
     stream.way?.carry(encodePacket({ family: "peer", envelope, message }));
   }

@@ -17,7 +17,7 @@ import { type Fault, sentenceOfFault } from "./actions.ts";
 import { writtenAt } from "./answered_writes.ts";
 import { addressAt, beginningOf } from "./beginnings.ts";
 import { Checker } from "./checker.ts";
-import { type ClientWorld, SimClient } from "./client.ts";
+import { type ClientConfiguration, type ClientWorld, SimClient } from "./client.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./directories.ts";
 import { EventQueue } from "../platform/virtual/event_queue.ts";
 import { Hearing } from "./hearing.ts";
@@ -73,6 +73,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   /** How often each kind of fault was done to the cluster. */
   readonly faultCounts: Record<string, number> = {};
   events = 0;
+  /** How many requests of clients the nodes have read. */
+  requestCount = 0;
   readonly #seed: number;
   readonly #restartRandom: Random;
   readonly #questions: Questions;
@@ -97,7 +99,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.#processRandom = new Random(seed, "processes");
     this.#questions = new Questions(
       this.streams,
-      (client) => this.process(0, client === 0 ? "an operator" : `client ${client}`),
+      (client) => this.process(client === 0 ? "an operator" : `client ${client}`),
     );
     this.#restartRandom = new Random(seed, "restarts");
     // One of two clocks is half of them: no majority is right then.
@@ -120,9 +122,16 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     return machine;
   }
 
-  addClient(): SimClient {
+  /** Adds a program. Its connections are worse than any network, unless it `hasTcp`. */
+  addClient({ hasTcp = false } = {}): SimClient {
     const id = this.clients.length + 1;
-    const client = new SimClient(id, this, this.settings, new Random(this.#seed, `client ${id}`));
+    const random = new Random(this.#seed, `client ${id}`);
+    const { connect, connectClientLoosely } = this.streams;
+    const process = this.process(`client ${id}`, {
+      connect: hasTcp ? connect : connectClientLoosely,
+      random,
+    });
+    const client = new SimClient(id, this, { ...this.settings, hasTcp }, random, process);
     this.clients.push(client);
     return client;
   }
@@ -133,6 +142,15 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     const storeClient = new StoreClient(this, this.checker.store, client, random, this.settings.thinkMs);
     this.storeClients.push(storeClient);
     return storeClient;
+  }
+
+  clientConfiguration(): ClientConfiguration {
+    const servers = this.machines.map(({ port }) => addressAt(port));
+    const known = this.checker.configurationsInPlay()[0];
+    return {
+      servers: servers.map(({ host, clientPort }) => ({ host, port: clientPort })),
+      clusterUid: known?.clusterUid ?? "",
+    };
   }
 
   // --------------------------------------------------------------------------------------------- time
@@ -365,13 +383,15 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     }
   }
 
-  /** A process at this end of the network that does not belong to the cluster. */
-  process(end: End, name: string): Process {
-    const { queue, streams } = this;
-    const random = this.#processRandom;
+  /** A process that is none of the cluster's. */
+  process(
+    name: string,
+    { end = 0, connect = this.streams.connect, random = this.#processRandom } = {},
+  ): Process {
+    const { queue } = this;
     const files = new SimDisk({ random: random.next });
     const clock = new LocalClock(queue, new WallClock(queue, random, false));
-    return new Process({ end, name, files, queue, clock, random, connect: streams.connect });
+    return new Process({ end, name, files, queue, clock, random, connect });
   }
 
   /** Asks a node, once. `answered` may be called any number of times. */
@@ -391,13 +411,14 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     question: Uint8Array,
     told: (response: ClientResponse | "refused") => void,
   ): Hearing {
-    const process = this.process(0, `client ${client}`);
+    const process = this.process(`client ${client}`);
     const known = this.checker.configurationsInPlay().find(({ clusterUid }) => clusterUid !== "");
     const { clientPort } = addressAt(this.machine(node).port);
     return new Hearing(process, clientPort, { clusterUid: known?.clusterUid ?? "", question }, told);
   }
 
   onRequest(node: NodeId, client: string, request: ClientRequest): void {
+    this.requestCount++;
     this.trace.mix(this.queue.nowMs, node, 33, request.type.length);
     this.trace.say(
       this.queue.nowMs,

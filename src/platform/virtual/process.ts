@@ -57,6 +57,7 @@ export class Process implements Platform {
   #blockedUntilMs = 0;
   #waiting: (() => void)[] = [];
   #isTurnDue = false;
+  #isInTurn = false;
   /** The steps that follow in the present turn; empty between turns. */
   #following: (() => void)[] = [];
   /** How far the machine's clock was set back in all. The time of a process never goes back. */
@@ -100,7 +101,7 @@ export class Process implements Platform {
   }
 
   randomBytes(count: number): Uint8Array<ArrayBuffer> {
-    return Uint8Array.from({ length: count }, () => this.#parts.random.below(256));
+    return new Uint8Array(count).map(() => this.#parts.random.below(256));
   }
 
   after(delayMs: number, run: () => void): () => void {
@@ -124,9 +125,10 @@ export class Process implements Platform {
   /** An input arrives. It runs now, or as soon as the process can take it. */
   take(input: () => void): void {
     if (!this.#isAlive) return;
+    if (this.#isInTurn) return this.soon(input);
     const canRun = this.#parts.queue.nowMs >= this.#blockedUntilMs;
     if (canRun && this.#waiting.length === 0) {
-      this.#waitedMs = 0;
+      this.#beginTurn();
       input();
       return this.#endTurn();
     }
@@ -193,9 +195,14 @@ export class Process implements Platform {
   #turn(): void {
     const inputs = this.#waiting;
     this.#waiting = [];
-    this.#waitedMs = 0;
+    this.#beginTurn();
     for (const input of inputs) if (this.#isAlive) input();
     this.#endTurn();
+  }
+
+  #beginTurn(): void {
+    this.#isInTurn = true;
+    this.#waitedMs = 0;
   }
 
   #endTurn(): void {
@@ -204,5 +211,6 @@ export class Process implements Platform {
     if (this.#following.length > 0) this.#following = [];
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.trueMs);
     this.#waitedMs = 0;
+    this.#isInTurn = false;
   }
 }

@@ -20,6 +20,8 @@ const MAX_RESENDS = 8;
 
 export class VirtualPort implements Port {
   readonly process: Process;
+  /** Changes each connection before it is handed over. */
+  wrap: ((stream: ByteStream) => ByteStream) | undefined;
   #serve: ((stream: ByteStream) => void) | undefined;
   #isOpen = true;
 
@@ -42,7 +44,7 @@ export class VirtualPort implements Port {
 
   accept(stream: Stream): void {
     if (this.#serve === undefined) stream.close();
-    else this.#serve(stream);
+    else this.#serve(this.wrap?.(stream) ?? stream);
   }
 }
 
@@ -130,6 +132,24 @@ export class Streams {
     const near = this.openLoosely(process, port);
     process.soon(() => {
       if (near.isOpen) opened(near);
+    });
+    return () => near.close();
+  };
+
+  /** The same for a client, which reads answers. It learns that nobody listens, and the node learns when it has gone. */
+  readonly connectClientLoosely: Connect = (process, port, on) => {
+    if (this.portAt(port) === undefined) return this.connect(process, port, on);
+    const near = new Stream(process, this.portAt(port)?.process);
+    const reset = () => process.take(() => near.break("Connection reset by peer"));
+    near.way = {
+      carry: (bytes) => this.writeLoosely(near, port, bytes, reset),
+      closed: () => {
+        const far = near.other;
+        if (far?.isOpen === true) this.#queue.after(0, () => far.process.take(() => far.end()));
+      },
+    };
+    process.soon(() => {
+      if (near.isOpen) on.opened(near);
     });
     return () => near.close();
   };

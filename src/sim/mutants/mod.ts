@@ -5,6 +5,7 @@
  */
 import type { Mutant } from "../mutant.ts";
 import { AGE_MUTANTS } from "./ages.ts";
+import { CLIENT_MUTANTS } from "./clients.ts";
 import { LEFTOVER_MUTANTS } from "./leftovers.ts";
 import { LIFE_MUTANTS } from "./lives.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...AGE_MUTANTS,
   ...TIME_MUTANTS,
   ...TURN_MUTANTS,
+  ...CLIENT_MUTANTS,
   ...LEFTOVER_MUTANTS,
 ];
 

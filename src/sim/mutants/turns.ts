@@ -3,26 +3,12 @@
  *
  * @module
  */
-import type { Platform } from "../../node/platform.ts";
+import type { ByteStream, Platform, StreamUser } from "../../node/platform.ts";
 import type { SimDisk } from "../../platform/virtual/disk.ts";
+import type { Stream } from "../../platform/virtual/stream.ts";
 import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./occasions.ts";
-
-/** A platform that differs from another in some things. */
-function withOther(platform: Platform, other: Partial<Platform>): Platform {
-  return {
-    files: platform.files,
-    now: () => platform.now(),
-    steadyNow: () => platform.steadyNow(),
-    wallNow: () => platform.wallNow(),
-    random: () => platform.random(),
-    randomBytes: (count) => platform.randomBytes(count),
-    after: (delayMs, run) => platform.after(delayMs, run),
-    soon: (run) => platform.soon(run),
-    connect: (host, port, on) => platform.connect(host, port, on),
-    ...other,
-  };
-}
+import { withOther } from "./platforms.ts";
 
 /** Lets each sync of the log happen when all else of the turn is done. */
 function syncsLate(): (platform: Platform) => Platform {
@@ -62,6 +48,21 @@ function flushesAtOnce(platform: Platform): Platform {
   });
 }
 
+/** Says that each write is over, whether the client has read anything or not. */
+function takesWritesForGranted(stream: ByteStream): ByteStream {
+  let user: StreamUser | undefined;
+  return withOther(stream, {
+    begin(given) {
+      user = given;
+      stream.begin(withOther(given, { taken: () => {} }));
+    },
+    write(bytes) {
+      stream.write(bytes);
+      (stream as Stream).process.soon(() => user?.taken(0));
+    },
+  });
+}
+
 /** Timers as short as those by which work is done in pieces. */
 const SHORT_MS = 5;
 
@@ -90,5 +91,25 @@ export const TURN_MUTANTS: readonly Mutant[] = [
         }),
     }),
     scenario: "long-answer",
+  },
+  {
+    name: "budget-renewed-at-once",
+    summary: "the budget of a turn is renewed within the same turn, so nobody else is heard meanwhile",
+    origin: "a microtask in the place of a timer",
+    hooks: () => ({
+      platform: (platform) =>
+        withOther(platform, {
+          after: (delayMs, run) =>
+            delayMs > 0 ? platform.after(delayMs, run) : (platform.soon(run), () => {}),
+        }),
+    }),
+    scenario: "burst-of-reads",
+  },
+  {
+    name: "answers-pile-up",
+    summary: "a node reads on while its answers wait for a client that reads none",
+    origin: "a write whose end nobody waited for",
+    hooks: () => ({ clientStream: takesWritesForGranted }),
+    scenario: "burst-of-reads",
   },
 ];

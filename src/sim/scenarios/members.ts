@@ -275,8 +275,8 @@ export const MEMBER_SCENARIOS = [
     c.elect(1);
     for (const node of [3, 2, 1]) {
       c.members.move(node);
-      c.elect();
-      c.put("x", `${node} has moved`);
+      // A client has to be told of one new address when the last of the old ones is gone.
+      c.put("x", `${node} has moved`, { at: c.elect() });
       c.settle();
     }
     c.cutPower(...c.nodes);

@@ -11,6 +11,7 @@ import { NETWORK_SCENARIOS } from "./networks.ts";
 import { NUMBER_SCENARIOS } from "./numbers.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
 import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
+import { PROGRAM_SCENARIOS } from "./programs.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STORE_SCENARIOS } from "./store.ts";
@@ -26,6 +27,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...VOTE_SCENARIOS,
   ...REPLICATION_SCENARIOS,
   ...CLIENT_SCENARIOS,
+  ...PROGRAM_SCENARIOS,
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
