@@ -13,8 +13,8 @@ import {
   type Configuration,
   ENTRY,
   type Entry,
-  MEMORY,
-  type Memory,
+  RECALL,
+  type Recall,
   VOTE_REFUSAL,
   type VoteRefusal,
 } from "./records.ts";
@@ -157,7 +157,7 @@ export type RejoinResponse = {
   /** Durable. */
   readonly term: number;
   readonly round: number;
-  readonly memory: Memory;
+  readonly recall: Recall;
   /**
    * The sender leads, and it is committed that the node begins a new life with this round. It begins in this term as
    * one that voted for this leader.
@@ -313,7 +313,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
     schema: record({
       term: varint,
       round: varint,
-      memory: MEMORY,
+      recall: RECALL,
       isAdmitted: bool,
       life: varint,
       isElsewhere: bool,

@@ -279,7 +279,7 @@ export const VOTE_REFUSAL: Schema<VoteRefusal> = oneOf(
 );
 
 /** What a node's disk remembers of all that the node ever promised. */
-export type Memory =
+export type Recall =
   /** All that it ever promised. */
   | "whole"
   /** Not all of it: the disk is damaged, or the others know of a later life. */
@@ -288,8 +288,8 @@ export type Memory =
   | "new"
   /** Perhaps all of it: every byte is there, but the files were copied or put back, and may be older than the promises. */
   | "copied";
-/** The form in bytes of {@linkcode Memory}. */
-export const MEMORY: Schema<Memory> = oneOf(
+/** The form in bytes of {@linkcode Recall}. */
+export const RECALL: Schema<Recall> = oneOf(
   "whole",
   "lost",
   "new",

@@ -10,14 +10,17 @@ const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
 
-/** Campaigns, every bug put back, and what is the same again when it is run twice. */
+/** Campaigns, every bug put back, failures made small, and what is the same again when it is run twice. */
 const LONG_SIMULATIONS = [
+  "campaign_test.ts",
   "damaged_numbers_test.ts",
   "determinism_test.ts",
   "link_graphs_test.ts",
   "mutants_test.ts",
   "role_wishes_test.ts",
+  "shrink_test.ts",
   "sim_jobs_test.ts",
+  "story_test.ts",
 ];
 /** They start many nodes one after the other. */
 const LONG_WAITS = ["bench_command_test.ts", "making_test.ts", "offline_test.ts"];
@@ -64,18 +67,15 @@ interface Stage {
 /** Tests that only compute share the processors. Those that wait run side by side, each file in a process of its own. */
 const STAGES: readonly Stage[] = [
   {
-    name: "the parts",
-    jobs: [testJob("the parts", ["--parallel", "--doc", "packraft", "src", ...computingFolders()])],
-    lanes: 1,
-  },
-  {
-    name: "the simulator",
+    name: "the parts, and the simulator",
     jobs: [
+      testJob("the parts", ["--parallel", "--doc", "packraft", "src", ...computingFolders()]),
       testJob("the simulator", ["--parallel", ...testsIn("tests/sim", IS_ALL ? [] : LONG_SIMULATIONS)], {
-        DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "60"),
+        DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "30"),
       }),
     ],
-    lanes: 1,
+    // Some tests of the parts wait for clocks, and the simulator uses that time. Its long runs would only slow them.
+    lanes: IS_ALL ? 1 : 2,
   },
   {
     name: "real processes, and the types of all that there is",

@@ -17,15 +17,15 @@ import { showReading } from "./shown_reading.ts";
 export const runAdopt = onDirectory("adopt", (path, given, io) => {
   const fileSystem = new DenoFileSystem();
   const found = showReading(io, (files) => readSurvivor(files, path, stateFor(files, path)));
-  const { node, clusterId, inspection: { memory } } = found;
+  const { node, clusterId, inspection: { recall } } = found;
   io.out(summaryOf(found, Date.now()));
-  if (memory === "lost") {
+  if (recall === "lost") {
     throw new CommandError(
       "incompleteLog",
       `${path} does not hold all that its node promised: start the node, and it fetches what it lacks from the others`,
     );
   }
-  if (memory !== "copied") {
+  if (recall !== "copied") {
     io.out("nothing to adopt: the files are where the node wrote them\n");
     return Promise.resolve(EXIT_CODES.done);
   }

@@ -46,7 +46,7 @@ function problemsOf(inspection: Inspection): Problem[] {
 }
 
 function textOf(inspection: Inspection, problems: readonly Problem[]): string[] {
-  const { path, owner, segments, snapshots, tear, copied, superfluous, lastIndex, memory } = inspection;
+  const { path, owner, segments, snapshots, tear, copied, superfluous, lastIndex, recall } = inspection;
   const whose = owner === undefined ? "" : `, node ${owner.node} of cluster "${owner.clusterId}"`;
   const bytes = [...segments, ...snapshots].reduce((sum, file) => sum + file.bytes, 0);
   const lines = [
@@ -62,9 +62,9 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
   if (superfluous.length > 0) lines.push(`${counted(superfluous.length, "file")} that a start removes`);
   for (const { text } of problems) lines.push(text);
   if (problems.length > 0) {
-    const next = memory === "lost" ? `; ${NEXT_AFTER_LOSS}` : "";
+    const next = recall === "lost" ? `; ${NEXT_AFTER_LOSS}` : "";
     lines.push(`${counted(problems.length, "problem")}${next}`);
-  } else lines.push(VERDICTS[memory]);
+  } else lines.push(VERDICTS[recall]);
   return lines;
 }
 
@@ -79,14 +79,14 @@ const VERDICTS = {
 } as const;
 
 function jsonOfInspection(inspection: Inspection, problems: readonly Problem[]): unknown {
-  const { path, owner, segments, snapshots, damage, tear, superfluous, unknown, copied, lastIndex, memory } =
+  const { path, owner, segments, snapshots, damage, tear, superfluous, unknown, copied, lastIndex, recall } =
     inspection;
   return {
     ok: problems.length === 0,
     path,
     cluster: owner?.clusterId ?? null,
     node: owner?.node ?? null,
-    memory,
+    recall,
     lastIndex,
     segments: segments.length,
     snapshots: snapshots.length,

@@ -167,9 +167,9 @@ function* jsonLines(inspection: Inspection, range: Range): Generator<string> {
 }
 
 function* valuesOf(inspection: Inspection, range: Range): Generator<unknown> {
-  const { path, owner, memory, lastIndex, hardState, snapshots, segments } = inspection;
+  const { path, owner, recall, lastIndex, hardState, snapshots, segments } = inspection;
   const whose = { cluster: owner?.clusterId ?? null, node: owner?.node ?? null };
-  yield { kind: "directory", path, ...whose, memory, lastIndex, ...hardState };
+  yield { kind: "directory", path, ...whose, recall, lastIndex, ...hardState };
   for (const { info, ...snapshot } of snapshots) {
     yield {
       kind: "snapshot",

@@ -63,8 +63,8 @@ export function politePeerMessage(message: PeerMessage): string {
     case "RejoinResponse":
       if (message.isAdmitted) return `Welcome back! You begin anew in term ${term}.`;
       if (message.isElsewhere) return "That is strange: I talk to you in another place, too.";
-      if (message.memory === "new") return "No, I'm new here, too.";
-      return message.memory === "whole"
+      if (message.recall === "new") return "No, I'm new here, too.";
+      return message.recall === "whole"
         ? `I remember everything, and I am in term ${term}.`
         : "I'm sorry, I cannot help: I may have forgotten something myself.";
     case "LifeNotice":

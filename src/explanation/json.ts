@@ -29,7 +29,7 @@ export function snakeCase(name: string): string {
 const WORDS: ReadonlySet<string> = new Set([
   "kind",
   "use",
-  "memory",
+  "recall",
   "role",
   "mode",
   "answer",

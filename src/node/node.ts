@@ -18,12 +18,12 @@ import { type ClientAsker, ClientListener } from "./client_listener.ts";
 import { ConsoleDoor } from "./console_door.ts";
 import { TroubleLog } from "./trouble_log.ts";
 import { LuidSource } from "./luids.ts";
-import { RemovedError } from "./errors.ts";
 import { memorySharesOf } from "./memory_shares.ts";
 import { openDirectory, storeOf } from "./node_beginning.ts";
 import { insideOf } from "./node_inside.ts";
-import { endOf, hopeless, inAnotherCluster, pinnedToAnother, runsElsewhere } from "./node_end.ts";
-import type { BareNodeOptions, NodeEnd } from "./node_options.ts";
+import { hopeless, inAnotherCluster, pinnedToAnother, runsElsewhere } from "./node_end.ts";
+import { NodeEnding } from "./node_ending.ts";
+import type { BareNodeOptions } from "./node_options.ts";
 import type { MakeReplica, NodeParts } from "./node_parts.ts";
 import { elsewhereNotice, type NodeAddresses, notAMember, sentenceOfNotice } from "./node_addresses.ts";
 import { OwnAddress } from "./own_address.ts";
@@ -39,14 +39,8 @@ import { TurnWatch } from "./turn_watch.ts";
 
 /** How long connecting to a peer may take, and how long a peer may take nothing of a write. */
 const STALL_MS = 1_000;
-/** How long a node that stops waits for another leader. An election that is asked for takes some milliseconds. */
-const HAND_OVER_MS = 1_000;
-/** How long a removed node still answers. In this time it sends the messages that tell the others of the removal. */
-const LEAVE_AFTER_MS = 200;
 /** The log mentions a recovery that takes at least this long. */
 const TOLD_RECOVERY_MS = 1_000;
-/** How long a node that stops waits for its answers to leave. */
-const STOP_GRACE_MS = 500;
 
 const newReplica: MakeReplica = (...parts) => new Replica(...parts);
 
@@ -61,6 +55,7 @@ export class Node {
   /** The frame that was made last. Its link copies it. */
   readonly #frame = new ByteWriter();
   readonly #loop: TurnLoop;
+  readonly #ending: NodeEnding;
   readonly #directory: DataDirectory;
   readonly #replica: Replica<ClientAsker>;
   readonly #peerListener: PeerListener;
@@ -74,9 +69,6 @@ export class Node {
   readonly #strangers = new Strangers();
   #isPinChecked = false;
   #isStarted = false;
-  #leaving: { readonly index: number; readonly cancel: () => void } | undefined;
-  #isStopping = false;
-  #hasEnded = false;
 
   /** Recovers the state from the directory. @throws {DraftyError} */
   constructor(options: BareNodeOptions, parts: NodeParts) {
@@ -86,7 +78,7 @@ export class Node {
     this.#platform = platform;
     const { config, serverMsgs = config.logsMessages, clientMsgs = config.logsMessages } = options;
     this.#narrator = new Narrator({
-      log: (line, details) => log(`node ${options.node} ${line}`, details),
+      log: (line, details) => log?.(`node ${options.node} ${line}`, details),
       turn: () => this.#loop.turn,
       nextLuid: () => this.#luids.next("peer-message"),
       serverMsgs,
@@ -98,7 +90,18 @@ export class Node {
     const now = () => platform.now();
     const trouble = this.#trouble = new TroubleLog(this.#log, now);
     const watch = this.#watch = new TurnWatch(trouble, now);
-    this.#loop = new TurnLoop({ platform, luids: this.#luids, watch, fail: (error) => this.#fail(error) });
+    this.#loop = new TurnLoop({
+      platform,
+      luids: this.#luids,
+      watch,
+      fail: (error) => this.#ending.fail(error),
+    });
+    this.#ending = new NodeEnding(options, parts, {
+      handOver: (ended) => this.#loop.handle("the end", () => this.#replica.handOver(ended)),
+      stopReplica: () => this.#replica.stop(),
+      disconnect: (graceMs, disconnected) => this.#disconnect(graceMs, disconnected),
+      closeDirectory: () => this.#directory.close(),
+    });
     const store = parts.store ?? storeOf(options, platform);
     const open = () => openDirectory(options, platform, store);
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
@@ -133,7 +136,7 @@ export class Node {
     this.#peerListener = new PeerListener({
       ...shared,
       node: options.node,
-      receive: (envelope, message) => this.#loop.takeIn(message.type, this.#receive, envelope, message),
+      receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveStranger: (envelope, message) => this.#receiveStranger(envelope, message),
     });
     const { ownRequests, machine } = store;
@@ -143,7 +146,7 @@ export class Node {
       machine,
       access: options.access ?? new AccessPolicy(),
       pairsOfLease: ownRequests && ((lease) => ownRequests.pairsOfLease(lease)),
-      request: (asker, request) => this.#loop.takeIn(request.type, this.#request, asker, request),
+      request: (asker, request) => this.#loop.handle(request.type, this.#request, asker, request),
     });
     if (options.hasConsole ?? config.hasConsole) this.#consoleDoor = new ConsoleDoor(this.inside);
   }
@@ -158,11 +161,7 @@ export class Node {
 
   /** Releases the data directory. */
   letGo(): void {
-    try {
-      this.#directory.close();
-    } catch {
-      // Whatever was still to be written is written again after the next start.
-    }
+    this.#ending.letGo();
   }
 
   /** Where the node listens. */
@@ -175,77 +174,14 @@ export class Node {
     return this.#narrator.listeners.size > 0;
   }
 
-  /**
-   * Stops the node cleanly. It makes another node the leader, so that nobody waits for an election timeout; it answers
-   * what it can, and seals the log. `ended` is called as always.
-   */
+  /** Stops the node cleanly (`node_ending.ts`). `ended` is called as always. */
   stop(): void {
-    if (this.#isStopping || this.#hasEnded) return;
-    this.#isStopping = true;
-    const end = () => this.#stopWith({ reason: "stopped" });
-    const cancelLimit = this.#platform.after(HAND_OVER_MS, end);
-    this.#loop.takeIn("the end", () => {
-      this.#replica.handOver(() => {
-        cancelLimit();
-        this.#platform.soon(end);
-      });
-    });
-  }
-
-  #stopWith(end: NodeEnd): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    try {
-      this.#replica.stop();
-    } catch (error) {
-      return this.#disconnect(0, () => this.#parts.ended(endOf(error), error));
-    }
-    this.#disconnect(STOP_GRACE_MS, () => {
-      try {
-        this.#directory.close();
-      } catch (error) {
-        return this.#parts.ended(endOf(error), error);
-      }
-      this.#parts.ended(end);
-    });
-  }
-
-  /** Keeps the node running if it was registered again before it had gone. Its log shows that, or another node says so. */
-  #maybeStay(event: ReplicaEvent): void {
-    if (this.#leaving === undefined) return;
-    const isMember = event.kind === "configuration"
-      ? event.configuration.members.some(({ id }) => id === this.#options.node)
-      : event.kind === "superseded" && event.life > this.#leaving.index;
-    if (!isMember) return;
-    this.#leaving.cancel();
-    this.#leaving = undefined;
-  }
-
-  /** Stops a node that is no member any more. First it may still send the others the messages that tell them so. */
-  #leave(index: number): void {
-    if (this.#leaving !== undefined) return;
-    const { node, dataDirectory } = this.#options;
-    const end = endOf(new RemovedError(node, index, dataDirectory));
-    this.#leaving = { index, cancel: this.#platform.after(LEAVE_AFTER_MS, () => this.#stopWith(end)) };
-  }
-
-  /** Stops at once and makes no more promises, because the node no longer knows what its disk holds. */
-  #fail(error: unknown): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.letGo(); // a log that has failed is not sealed
-    this.#disconnect(0, () => this.#parts.ended(endOf(error), error));
-  }
-
-  /** The same after the present turn, so that the others may hear of it first. */
-  #failSoon(error: Error): void {
-    this.#platform.soon(() => this.#fail(error));
+    this.#ending.stop();
   }
 
   /** Stops receiving and sending. Answers that are on their way have `graceMs` to leave. */
   #disconnect(graceMs: number, disconnected: () => void): void {
     this.#loop.end();
-    this.#leaving?.cancel();
     this.#links.close();
     let left = 2;
     const closed = () => {
@@ -268,14 +204,16 @@ export class Node {
 
   /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
   #receiveStranger(envelope: PeerEnvelope, message: PeerMessage): void {
-    if (this.#hasEnded) return;
+    if (this.#ending.hasEnded) return;
     const { committedConfiguration, leader } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
     const theirs = this.#strangers.heardStranger(envelope.from, envelope, {
       voters,
       hasLeader: leader !== 0,
     });
-    if (theirs !== undefined) return this.#fail(inAnotherCluster(this.#options, this.#cluster, theirs));
+    if (theirs !== undefined) {
+      return this.#ending.fail(inAnotherCluster(this.#options, this.#cluster, theirs));
+    }
     if (!this.#strangers.mayTell(message, this.#platform.now())) return;
     const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
     this.#links.sendToStranger(envelope, notice);
@@ -334,15 +272,18 @@ export class Node {
     // There are as many commits as writes, so the log leaves them out. The log of messages shows each.
     if (event.kind === "committed") return this.#requirePinnedCluster();
     this.#sightings.happened(event);
+    if (this.#parts.log !== undefined || this.isWatched) this.#logEvent(event);
+    this.#ending.followMembership(event);
+    if (event.kind === "runsElsewhere") this.#ending.failSoon(runsElsewhere(this.#options));
+    if (event.kind === "rejoinImpossible") {
+      this.#ending.failSoon(hopeless(this.#options, this.#directory.report.damage));
+    }
+  }
+
+  #logEvent(event: ReplicaEvent): void {
     const kind = repeatedKindOf(event);
     const log = kind === undefined ? this.#log : this.#trouble.logFor(kind);
     log?.(`${this.#loop.turn} ${sentenceOfEvent(event)}`, detailsOfEvent(event));
-    this.#maybeStay(event);
-    if (event.kind === "runsElsewhere") this.#failSoon(runsElsewhere(this.#options));
-    if (event.kind === "removed") this.#leave(event.index);
-    if (event.kind === "rejoinImpossible") {
-      this.#failSoon(hopeless(this.#options, this.#directory.report.damage));
-    }
   }
 
   // ----------------------------------------------------------------------------------- how it is made
@@ -406,7 +347,7 @@ export class Node {
     const { clusterId, idPin } = this.#options.config;
     if (idPin === undefined || idPin === clusterUid) return;
     const error = pinnedToAnother(this.#options, { clusterId, clusterUid });
-    if (this.#isStarted) this.#failSoon(error);
+    if (this.#isStarted) this.#ending.failSoon(error);
     else throw error;
   }
 }

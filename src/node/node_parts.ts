@@ -16,7 +16,8 @@ import type { Platform } from "./platform.ts";
 /** The parts of a node besides its options. */
 export interface NodeParts {
   readonly platform: Platform;
-  readonly log: Log;
+  /** Without one, the node makes no sentences for its events. */
+  readonly log: Log | undefined;
   /** The addresses of the node, as far as they are known before its directory is opened. */
   readonly addresses: NodeAddresses | undefined;
   readonly hostFacts: () => HostFacts;

@@ -8,7 +8,7 @@ import type { DataDirectory } from "../storage/data_directory.ts";
 import { describeDamage } from "../storage/errors.ts";
 
 export function recoverySentences({ recovered, report }: DataDirectory): string[] {
-  const { hardState, base, entries, snapshot, memory } = recovered;
+  const { hardState, base, entries, snapshot, recall } = recovered;
   const { cutBytes, tear, damage, copied } = report;
   const lastIndex = lastIndexAfter(base, entries);
   const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
@@ -22,10 +22,10 @@ export function recoverySentences({ recovered, report }: DataDirectory): string[
       `finds its disk damaged: ${describeDamage(damage)}; ` +
         "it takes no part until it has found out from the others what it may have promised",
     );
-  } else if (memory === "lost") {
+  } else if (recall === "lost") {
     sentences.push("does not trust its disk, as it was told: it asks the others what it may have promised");
   }
-  if (copied !== undefined && memory === "copied") {
+  if (copied !== undefined && recall === "copied") {
     sentences.push(
       `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`,
     );

@@ -62,19 +62,23 @@ export class TurnLoop {
   }
 
   wake(): void {
-    this.takeIn("a timer", () => {});
+    this.handle("a timer", () => {});
   }
 
   /**
-   * Takes something in. A flush follows after everything else that arrives in this turn. `take` is called with `things`,
+   * Takes something in. A flush follows after everything else that arrives in this turn. `handler` is called with `things`,
    * so that each request needs no closure of its own.
    */
-  takeIn<Things extends unknown[]>(what: string, take: (...things: Things) => void, ...things: Things): void {
+  handle<Things extends unknown[]>(
+    what: string,
+    handler: (...things: Things) => void,
+    ...things: Things
+  ): void {
     if (this.#hasEnded || this.#replica === undefined) return;
     try {
       if (!this.#isFlushDue) this.#beginTurn(what, this.#replica);
-      this.#options.watch.took();
-      take(...things);
+      this.#options.watch.countInput();
+      handler(...things);
     } catch (error) {
       this.#options.fail(error);
     }
@@ -114,7 +118,7 @@ export class TurnLoop {
     this.#cancelWork = platform.after(Math.ceil(this.#workTookMs), () => {
       this.#cancelWork = undefined;
       const startMs = platform.now();
-      this.takeIn("a snapshot", () => replica.work());
+      this.handle("a snapshot", () => replica.work());
       this.#workTookMs = platform.now() - startMs;
     });
   }

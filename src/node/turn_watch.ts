@@ -36,7 +36,7 @@ export class TurnWatch {
   }
 
   /** The turn took in something more. */
-  took(): void {
+  countInput(): void {
     this.#count++;
   }
 

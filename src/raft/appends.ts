@@ -67,14 +67,14 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
     prevLogTerm: state.log.termAt(prevLogIndex) ?? 0,
     leaderCommit: state.commitIndex,
     readRound: isAsking ? leader.reads.round : NO_ROUND,
-    hashIndex: hashIndexFor(leader, progress.state),
-    divergesAt: progress.state.divergesAt,
+    hashIndex: hashIndexFor(leader, progress.comparison),
+    divergesAt: progress.comparison.divergesAt,
     currentAtMs: currentAtMs(state, leader, to, progress.readings),
     entries,
   } as const;
   const isUnloaded = span !== undefined && entries.length === 0;
   state.outbox.send(isUnloaded ? { to, message, unloadedUpTo: span.upTo } : { to, message });
   if (isUnloaded) progress.unloadedSentMs = state.nowMs;
-  noteVerdictSent(progress.state);
+  noteVerdictSent(progress.comparison);
   if (span !== undefined) noteSent(progress, span.upTo, span.bytes);
 }

@@ -51,7 +51,7 @@ export function compareStates(
   from: NodeId,
   { hashIndex, stateHash }: AppendEntriesResponse,
 ): void {
-  const compared = leader.progress.get(from)?.state;
+  const compared = leader.progress.get(from)?.comparison;
   if (compared === undefined) return;
   if (hashIndex === 0) return noteUnanswered(leader, compared);
   const own = state.stateHashes.at(hashIndex);
@@ -88,11 +88,11 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   if (compared.divergesAt > 0) return;
   const voters = state.voters;
   const views = voters.filter((voter) => voter !== state.id).map((voter) =>
-    leader.progress.get(voter)?.state
+    leader.progress.get(voter)?.comparison
   );
   const own = voters.includes(state.id) ? 1 : 0;
   const agree = views.filter((view) => view?.differsAt === 0 && view.agreesUpTo >= index).length + own;
-  const differing = voters.filter((voter) => (leader.progress.get(voter)?.state.differsAt ?? 0) > 0);
+  const differing = voters.filter((voter) => (leader.progress.get(voter)?.comparison.differsAt ?? 0) > 0);
   if (agree >= state.quorum) {
     compared.divergesAt = index;
     state.outbox.tell({ kind: "diverged", node: from, index });

@@ -18,7 +18,7 @@ export const NO_ROUND = 0;
  * may be lost.
  */
 export function wantsAnswer(state: ServerState, leader: Leader, node: NodeId, progress: Progress): boolean {
-  const { mode, matchIndex, heardMs, doubt, state: { differsAt } } = progress;
+  const { mode, matchIndex, heardMs, doubt, comparison: { differsAt } } = progress;
   const isSettled = mode === "replicate" && matchIndex === state.log.lastIndex && state.isCounted(node);
   const isAwaited = leader.reads.inRound.length > 0 || leader.transfer !== undefined || differsAt > 0 ||
     doubt !== undefined;

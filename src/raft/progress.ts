@@ -55,7 +55,7 @@ export interface Progress {
   catchUp: { upTo: number; beganMs: number };
   /** For a removed member: until when the leader still tells it so. */
   leavesMs: number | undefined;
-  readonly state: StateComparison;
+  readonly comparison: StateComparison;
 }
 
 interface Inflight {
@@ -112,7 +112,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     doubt: undefined,
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,
-    state: { agreesUpTo: 0, differsAt: 0, unanswered: 0, divergesAt: 0 },
+    comparison: { agreesUpTo: 0, differsAt: 0, unanswered: 0, divergesAt: 0 },
   };
 }
 

@@ -53,7 +53,7 @@ import { isElsewhere, isNewLife, maybeBeginLife } from "./new_lives.ts";
 import type { RejoinAnswer, Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeFollower, setRole } from "./transitions.ts";
-import type { Configuration, LogPosition, Memory, NodeId, PeerMessage, RaftEvent } from "./types.ts";
+import type { Configuration, LogPosition, NodeId, PeerMessage, RaftEvent, Recall } from "./types.ts";
 
 /** A cluster has a few members, and anyone may claim to be one. */
 const MAX_HEARD = 16;
@@ -65,10 +65,10 @@ const HEARD_TIMEOUTS = 10;
 const DEBT_TIMEOUTS = 10;
 
 /** Stops taking part, and asks the others. */
-export function becomeRejoining(state: ServerState, memory: Exclude<Memory, "whole">, reason: string): void {
+export function becomeRejoining(state: ServerState, recall: Exclude<Recall, "whole">, reason: string): void {
   setRole(state, {
     name: "rejoining",
-    memory,
+    recall,
     // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
     round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),
     answers: new Map(),
@@ -100,7 +100,7 @@ export function askAgain(state: ServerState): void {
   const { role } = state;
   const asked = toBeAsked(state, role);
   const silent = asked.filter((node) => !role.answers.has(node));
-  if (silent.length > 0) tellOnce(state, role, { kind: "rejoinAsks", memory: role.memory, silent });
+  if (silent.length > 0) tellOnce(state, role, { kind: "rejoinAsks", recall: role.recall, silent });
   role.askDueMs = state.nowMs + state.options.heartbeatMs;
   for (const to of new Set([...asked, ...role.heard])) {
     state.outbox.send({ to, message: { type: "RejoinRequest", term: state.currentTerm, round: role.round } });
@@ -124,7 +124,7 @@ function noteHeard({ heard }: Rejoining, from: NodeId): void {
 
 /** Whether this server hears from a node that may know of a past with other members. */
 function isSpokenTo({ heard, answers }: Rejoining): boolean {
-  return [...heard].some((node) => answers.get(node)?.memory !== "new");
+  return [...heard].some((node) => answers.get(node)?.recall !== "new");
 }
 
 /** The configurations that may be in force: the newest that is known to be committed, and what may follow it. */
@@ -153,7 +153,7 @@ export function handleRejoinRequest(state: ServerState, from: NodeId, { round }:
       type: "RejoinResponse",
       term: state.currentTerm,
       round,
-      memory: role.name === "rejoining" ? role.memory : "whole",
+      recall: role.name === "rejoining" ? role.recall : "whole",
       isAdmitted: isNewLife(state, from, round),
       life: memberOf(committedConfiguration, from)?.life ?? 0,
       isElsewhere: isElsewhere(state, from, round),
@@ -220,20 +220,20 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   }
   // A server that seems to be alone may have members by now. They speak to it before this time is over.
   const hasWaited = state.nowMs - role.beganMs >= state.options.electionTimeoutMs.max;
-  const isVouchedFor = role.memory === "new" && state.options.isNewCluster === true;
+  const isVouchedFor = role.recall === "new" && state.options.isNewCluster === true;
   if (asked.length === 0 && (isSpokenTo(role) || !(hasWaited || isVouchedFor))) return;
   const answered = asked.filter((node) => role.answers.has(node));
   const haveAllAnswered = answered.length >= state.rules.rejoinAnswers(asked.length + 1);
-  if (role.memory === "new" && maybeBeginCluster(state, role, haveAllAnswered, hasWaited)) return;
+  if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered, hasWaited)) return;
   // A server that has forgotten its cluster cannot tell which of two is its own. The leader that lets it begin a life
   // settles that.
   if (!haveAllAnswered || role.isMixed) return;
 
-  const memoryOf = (node: NodeId) => node === state.id ? role.memory : role.answers.get(node)?.memory;
+  const recallOf = (node: NodeId) => node === state.id ? role.recall : role.answers.get(node)?.recall;
   // A log may know a later life of a node: then that node does not count for servers with that log.
   const isWhole = (node: NodeId, one: Configuration) =>
-    memoryOf(node) === "whole" && (role.answers.get(node)?.ownLife ?? 0) >= (memberOf(one, node)?.life ?? 0);
-  const remembers = (node: NodeId) => memoryOf(node) === "whole" || memoryOf(node) === "copied";
+    recallOf(node) === "whole" && (role.answers.get(node)?.ownLife ?? 0) >= (memberOf(one, node)?.life ?? 0);
+  const remembers = (node: NodeId) => recallOf(node) === "whole" || recallOf(node) === "copied";
   const has = (one: Configuration, counts: (node: NodeId, one: Configuration) => boolean) => {
     const voters = votersOf(one);
     return voters.filter((voter) => counts(voter, one)).length >= state.rules.quorum(voters.length);
@@ -250,10 +250,10 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
     }
     if (state.nowMs - role.hopelessSinceMs < state.options.electionTimeoutMs.max) return;
     const without = asked.filter((node) => !remembers(node));
-    return tellOnce(state, role, { kind: "rejoinImpossible", memory: role.memory, without });
+    return tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
   }
   role.hopelessSinceMs = undefined;
-  if (role.memory !== "copied") return; // the others go on first
+  if (role.recall !== "copied") return; // the others go on first
   // Files that are older than a member do not name it. But such a member asks this server, which then hears of it.
   const haveHeardAnswered = [...role.heard].every((node) => role.answers.has(node));
   const isLate = state.nowMs - role.beganMs >= HEARD_TIMEOUTS * state.options.electionTimeoutMs.max;
@@ -292,8 +292,8 @@ function maybeBeginCluster(
   haveAllAnswered: boolean,
   hasWaited: boolean,
 ): boolean {
-  const isToldOfPast = [...role.answers.values()].some(({ memory, term }) =>
-    memory !== "new" && (memory !== "whole" || term > 0)
+  const isToldOfPast = [...role.answers.values()].some(({ recall, term }) =>
+    recall !== "new" && (recall !== "whole" || term > 0)
   );
   if (!state.rules.mayBeNew(state.options.isNewCluster === true, isToldOfPast)) return false;
   if (haveAllAnswered) {

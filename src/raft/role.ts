@@ -6,7 +6,7 @@
  */
 import type { Readings } from "./readings.ts";
 import type { Progress } from "./progress.ts";
-import type { Configuration, DiskMemory, NodeId, RaftEvent, RejoinResponse, VoteRefusal } from "./types.ts";
+import type { Configuration, NodeId, RaftEvent, Recall, RejoinResponse, VoteRefusal } from "./types.ts";
 
 export interface Follower {
   readonly name: "follower";
@@ -105,7 +105,7 @@ export interface LeaderReads {
 /** A server without all of its memory. It asks the others, and takes no part until it knows enough (`rejoin.ts`). */
 export interface Rejoining {
   readonly name: "rejoining";
-  readonly memory: Exclude<DiskMemory, "whole">;
+  readonly recall: Exclude<Recall, "whole">;
   /** The number of its question, and of the life that is to begin with it. */
   readonly round: number;
   /** The newest answer of each. */
@@ -131,7 +131,7 @@ export interface Rejoining {
 export interface RejoinAnswer extends
   Pick<
     RejoinResponse,
-    "memory" | "term" | "life" | "commitIndex" | "commitTerm" | "lastLogIndex" | "lastLogTerm"
+    "recall" | "term" | "life" | "commitIndex" | "commitTerm" | "lastLogIndex" | "lastLogTerm"
   > {
   /** The life of the one that answers; `life` is that of the one that asks. */
   readonly ownLife: number;

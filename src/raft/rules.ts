@@ -245,9 +245,11 @@ export const RAFT_RULES: Rules = {
 /** The greatest number that `quorum` of these have reached. They are so few that counting is faster than sorting. */
 function reachedBy(numbers: readonly number[], quorum: number): number {
   let reached = numbers.length < quorum ? 0 : -Infinity;
-  for (const number of numbers) {
+  // With indexes: these lists hold whole numbers or fractions, and an iterator for both kinds makes an object for each.
+  for (let at = 0; at < numbers.length; at++) {
+    const number = numbers[at] as number;
     let count = 0;
-    for (const other of numbers) if (other >= number) count++;
+    for (let other = 0; other < numbers.length; other++) if ((numbers[other] as number) >= number) count++;
     if (count >= quorum && number > reached) reached = number;
   }
   return reached;

@@ -113,8 +113,8 @@ export class RaftServer {
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#state.resetElectionTimer();
-    const { memory } = recovered;
-    if (memory !== "whole") becomeRejoining(this.#state, memory, REJOIN_REASONS[memory]);
+    const { recall } = recovered;
+    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
     // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;
   }

@@ -14,8 +14,8 @@ import type {
   Member,
   MemberAddress,
   Membership,
-  Memory,
   PeerMessage,
+  Recall,
   RejoinResponse,
   RoleName,
   TimeStamp,
@@ -29,8 +29,8 @@ export type {
   Member,
   MemberAddress,
   Membership,
-  Memory,
   PeerMessage,
+  Recall,
   RejoinResponse,
   RoleName,
   TimeStamp,
@@ -53,9 +53,6 @@ export interface HardState {
    */
   readonly owedEnd?: LogPosition;
 }
-
-/** What a disk remembers of its node's past. */
-export type DiskMemory = Memory;
 
 /** A place in the log: an index and the term of the entry there. 0 and 0 for the place before the first. */
 export interface LogPosition {
@@ -96,7 +93,7 @@ export interface Recovered {
   readonly entries: readonly Entry[];
   /** Entries up to this one were known to be committed; those that the log has are. */
   readonly commitIndex: number;
-  readonly memory: DiskMemory;
+  readonly recall: Recall;
 }
 
 /** What there is at the very beginning. */
@@ -106,7 +103,7 @@ export const NOTHING_RECOVERED: Recovered = {
   base: { index: 0, term: 0 },
   entries: [],
   commitIndex: 0,
-  memory: "whole",
+  recall: "whole",
 };
 
 /** A client's wish, with a token from the replica that comes back with the outcome. */
@@ -334,7 +331,7 @@ export type RaftEvent =
   | { readonly kind: "committed"; readonly upTo: number }
   | { readonly kind: "sendsSnapshot"; readonly to: NodeId; readonly index: number }
   | { readonly kind: "snapshotInstalled"; readonly from: NodeId; readonly index: number }
-  | { readonly kind: "rejoinAsks"; readonly memory: Memory; readonly silent: readonly NodeId[] }
+  | { readonly kind: "rejoinAsks"; readonly recall: Recall; readonly silent: readonly NodeId[] }
   | { readonly kind: "rejoined"; readonly term: number }
   /** It waits for an operator: it is no member, according to the others. */
   | { readonly kind: "notRegistered"; readonly members: readonly NodeId[] }
@@ -376,7 +373,7 @@ export type RaftEvent =
   /** This leader's state differs from that of `by`, and neither is the majority's: nobody can say which is wrong. */
   | { readonly kind: "disputed"; readonly by: readonly NodeId[]; readonly index: number }
   /** Too few nodes remember enough: this one can never be sure of what it promised. */
-  | { readonly kind: "rejoinImpossible"; readonly memory: Memory; readonly without: readonly NodeId[] }
+  | { readonly kind: "rejoinImpossible"; readonly recall: Recall; readonly without: readonly NodeId[] }
   | {
     readonly kind: "ignored";
     readonly from: NodeId;

@@ -1,11 +1,11 @@
 /**
- * Requests that wait for the server to say what may be done with them.
+ * The kinds of requests that a replica answers, and what their handlers share.
  *
  * @module
  */
-import type { ClientRequest, ClientRequestOf } from "../../packraft/mod.ts";
-import type { OwnWrite, Read } from "../machine/mod.ts";
-import { Writes } from "./waiting_writes.ts";
+import type { ClientRequest, ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
+import type { OwnRequests, OwnWrite, Read, ReplicatedState } from "../machine/mod.ts";
+import type { RaftServer } from "../raft/mod.ts";
 
 /** Requests that a replica answers. Only the node knows what has been seen of its messages. */
 export type ReplicaRequest = Exclude<ClientRequest, ClientRequestOf<"SightRequest">>;
@@ -28,10 +28,17 @@ export type ForServer = Exclude<
 
 export type Write = OwnWrite | ClientRequestOf<"SubmitRequest">;
 
-/** A request that the server knows by its token. */
-export interface Asked<Asker> {
-  readonly asker: Asker;
-  readonly type: ForServer["type"];
+/** What the three kinds of requests that have to wait share: writes, reads, and those about the cluster. */
+export interface RequestDesk<Asker> {
+  readonly raft: RaftServer;
+  readonly store: ReplicatedState;
+  readonly clusterId: string;
+  readonly isDiskFull: () => boolean;
+  readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;
+  /** A new number by which the server knows a request. */
+  readonly nextToken: () => number;
+  /** The answer to one more request that would have to wait; undefined if there is room for it. */
+  readonly refusalOfMore: () => ClientResponse | undefined;
 }
 
 /** What each kind of request waits for, in words for people. */
@@ -41,10 +48,10 @@ export const WHAT_IS_AWAITED: Readonly<Record<ForServer["type"], string>> = {
   TransferRequest: "another node to lead",
 };
 
-/** The askers that wait for an entry that is no batch. */
-export function asWrites<Asker>(asked: Asked<Asker> | undefined): Writes<Asker> | undefined {
-  if (asked === undefined) return undefined;
-  const writes = new Writes<Asker>();
-  writes.add(asked.asker, asked.type);
-  return writes;
+/** The requests that this machine alone serves. If it has none, such a request has been refused. */
+export function ownRequestsOf({ ownRequests, machine }: ReplicatedState): OwnRequests {
+  if (ownRequests === undefined) {
+    throw new Error(`a request that "${machine.name}" does not know was accepted`);
+  }
+  return ownRequests;
 }

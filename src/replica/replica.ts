@@ -159,7 +159,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** When {@linkcode Replica.advance} is wanted next. */
   nextWakeMs(): number {
-    if (this.#requests.hasReadable) return this.#clockMs;
+    if (this.#requests.reads.hasReadable) return this.#clockMs;
     const dueMs = Math.min(this.#batches.retryMs, this.#timePassing.dueMs(this.#nowMs));
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
@@ -221,7 +221,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    * when that did not come about (then it is told why).
    */
   handOver(ended: (failure: string | undefined) => void): void {
-    this.#requests.handOver(ended);
+    this.#requests.cluster.handOver(ended, 0);
   }
 
   /** A person wants this node in another role. An event tells the outcome. */
@@ -259,7 +259,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   flush(): void {
     this.#maybeLetAnotherLead();
-    this.#requests.beginFlush();
+    this.#requests.writes.propose();
+    this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
     const upTo = this.#store.lastApplied + MAX_APPLIED_PER_FLUSH;
     while (this.#perform() && this.#mayGoOn(upTo));
@@ -283,7 +284,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const attempt = this.#succession.attempt(this.#batches.isFull, this.#raft.isLeader, this.#nowMs);
     if (attempt === undefined) return;
     const successor = successorIn(this.#raft.view(), attempt, this.#options.raft.electionTimeoutMs.max);
-    if (successor !== undefined) this.#requests.handOver(() => {}, successor);
+    if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
   }
 
   /**
@@ -323,7 +324,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
     for (const refused of ready.refused) this.#requests.refused(refused);
-    for (const transferred of ready.transferred) this.#requests.transferred(transferred);
+    for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
     this.#sendChunks(ready);
     for (const chunk of ready.chunksToStore) this.#storeChunk(chunk);
     for (const event of ready.events) this.#tell(event);
@@ -356,7 +357,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       this.#store.apply(entry, (index, result) => {
         if (entry.kind === "configuration") this.#nameCluster();
         this.#output.applied?.(entry, index, result);
-        this.#requests.applied(entry, index, result);
+        this.#requests.writes.applied(entry, index, result);
         stateHashes.push(this.#store.digest);
       });
     }
@@ -410,7 +411,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
     this.#output.installed?.(position);
     // A former leader may have writes in its log up to there. The snapshot has their outcome, but not their askers.
-    this.#requests.loseUpTo(position.index);
+    this.#requests.writes.loseUpTo(position.index);
   }
 
   // -------------------------------------------------------------------------------------------- within

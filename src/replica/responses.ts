@@ -62,6 +62,10 @@ export interface HostFacts {
   readonly warnings: readonly string[];
 }
 
+export function membersOf(clusterId: string, { leader, committedConfiguration }: RaftView): ClientResponse {
+  return { type: "MembersResponse", leader, clusterId, ...committedConfiguration };
+}
+
 export function statusOf(
   view: RaftView,
   store: ReplicatedState,

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
-import { lastIndexOf, type Memory } from "../raft/mod.ts";
+import { lastIndexOf, type Recall } from "../raft/mod.ts";
 import type { ReplicaEvent } from "./events.ts";
 
 const MAX_SHOWN_BYTES = 40;
@@ -78,9 +78,9 @@ export function sentenceOfPeerMessage(message: PeerMessage): string {
         return `you begin anew in term ${term}, with entry ${message.life} (round ${message.round})`;
       }
       if (message.isElsewhere) return `you run elsewhere: I hear from you there (round ${message.round})`;
-      return message.memory === "whole"
+      return message.recall === "whole"
         ? `I am in term ${term} (round ${message.round})`
-        : `I cannot say: ${MEMORIES[message.memory]} (round ${message.round})`;
+        : `I cannot say: ${RECALLS[message.recall]} (round ${message.round})`;
     case "LifeNotice":
       return message.hasForgotten
         ? "you lack what you have acknowledged: begin anew"
@@ -234,13 +234,13 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
         ? "has room on its disk again, and takes writes"
         : `has no room on its disk, and refuses writes until there is: ${event.detail}`;
     case "rejoinAsks":
-      return `${whyRejoining(event.memory)}; it asks all others, and waits for ${nodeList(event.silent)}`;
+      return `${whyRejoining(event.recall)}; it asks all others, and waits for ${nodeList(event.silent)}`;
     case "rejoined":
       return event.term === 0
         ? "begins: no node of the cluster has a past"
         : `takes part again, from term ${event.term} on`;
     case "rejoinImpossible":
-      return `${whyRejoining(event.memory)}, and ${
+      return `${whyRejoining(event.recall)}, and ${
         nodeList(event.without)
       } cannot help: too few nodes remember everything`;
     case "superseded":
@@ -299,7 +299,7 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
   }
 }
 
-const MEMORIES = {
+const RECALLS = {
   whole: "I remember everything",
   lost: "my disk has lost a part of my past",
   new: "my disk is empty",
@@ -309,8 +309,8 @@ const MEMORIES = {
 /** How a read is to be served, to be put after what is read. */
 const MODES = { leader: "", any: ", from any node", stale: ", as you have it" } as const;
 
-function whyRejoining(memory: Memory): string {
-  switch (memory) {
+function whyRejoining(recall: Recall): string {
+  switch (recall) {
     case "new":
       return "is new, or has lost its disk";
     case "copied":

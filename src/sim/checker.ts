@@ -19,7 +19,7 @@ import type {
   Recovered,
 } from "../raft/mod.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
-import { checkPromise, type DurableMemory } from "./promises.ts";
+import { checkPromise, type DiskRecord } from "./promises.ts";
 import { EntryBook, isSameBytes, isSameEntry } from "./entry_book.ts";
 import { ReadJudge } from "./read_judge.ts";
 import { replacedSince } from "./recovery_check.ts";
@@ -29,7 +29,7 @@ import { Violation } from "./violation.ts";
 import { VoteBook } from "./vote_book.ts";
 
 /** What the checker remembers of one node. */
-interface NodeMemory extends DurableMemory {
+interface NodeRecord extends DiskRecord {
   hardState: HardState;
   isBlank: boolean;
   readonly durable: Entry[];
@@ -62,7 +62,7 @@ interface Applied {
 
 export class Checker {
   readonly #members: CommittedMembers;
-  readonly #nodes = new Map<NodeId, NodeMemory>();
+  readonly #nodes = new Map<NodeId, NodeRecord>();
   readonly #leaders = new Map<number, NodeId>();
   readonly #votes = new VoteBook();
   readonly #entries = new EntryBook();
@@ -105,13 +105,13 @@ export class Checker {
   }
 
   /** What is durable on the disk of a node. */
-  diskOf(node: NodeId): DurableMemory {
-    return this.#memoryOf(node);
+  diskOf(node: NodeId): DiskRecord {
+    return this.#recordOf(node);
   }
 
   /** Somebody has put another state of its disk in the place of this one: it will find what is there. */
   onOtherDisk(node: NodeId): void {
-    this.#memoryOf(node).isOtherDisk = true;
+    this.#recordOf(node).isOtherDisk = true;
   }
 
   /** The entry applied at `index`, by whichever node was first. */
@@ -125,52 +125,52 @@ export class Checker {
    */
   onStart(node: NodeId, { entries, ...others }: Recovered, digest: number): void {
     const recovered = { ...others, entries: allSinglesOf(entries) };
-    const memory = this.#memoryOf(node);
-    if (recovered.memory === "whole" && !memory.isOtherDisk) {
-      for (const entry of replacedSince(node, memory, recovered)) this.#checkReplaced(node, entry);
-    } else memory.lost = [...memory.durable, ...memory.lost.slice(memory.durable.length)];
-    memory.isOtherDisk = false;
-    memory.isBlank = recovered.memory === "new";
+    const record = this.#recordOf(node);
+    if (recovered.recall === "whole" && !record.isOtherDisk) {
+      for (const entry of replacedSince(node, record, recovered)) this.#checkReplaced(node, entry);
+    } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
+    record.isOtherDisk = false;
+    record.isBlank = recovered.recall === "new";
     this.#checkRestored(node, recovered.snapshot, digest);
     // What the snapshot stands for was applied once, by whichever node was first.
     const log = this.#appliedUpTo(recovered.snapshot.index).slice(0, recovered.base.index);
     log.push(...recovered.entries);
     for (let i = recovered.base.index; i < log.length; i++) this.#entries.check(node, log, i);
     this.#votes.check(node, recovered.hardState);
-    memory.hardState = recovered.hardState;
-    memory.durable.length = 0;
-    for (const entry of log) memory.durable.push(entry);
-    memory.snapshotIndex = recovered.snapshot.index;
-    memory.role = "follower";
-    memory.roleTerm = 0;
-    memory.commitIndex = recovered.snapshot.index;
-    memory.lastApplied = recovered.snapshot.index;
+    record.hardState = recovered.hardState;
+    record.durable.length = 0;
+    for (const entry of log) record.durable.push(entry);
+    record.snapshotIndex = recovered.snapshot.index;
+    record.role = "follower";
+    record.roleTerm = 0;
+    record.commitIndex = recovered.snapshot.index;
+    record.lastApplied = recovered.snapshot.index;
     // A term that was never durable may be gone, for nothing that depends on it has left the node.
-    memory.currentTerm = recovered.hardState.currentTerm;
+    record.currentTerm = recovered.hardState.currentTerm;
   }
 
   /** A snapshot of a node's own state has become durable. */
   onSnapshot(node: NodeId, index: number): void {
-    const memory = this.#memoryOf(node);
-    memory.snapshotIndex = index;
+    const record = this.#recordOf(node);
+    record.snapshotIndex = index;
     // It makes durable what it stands for, whatever the log has of it.
-    if (memory.durable.length < index) {
-      memory.durable.push(...this.#appliedUpTo(index).slice(memory.durable.length));
+    if (record.durable.length < index) {
+      record.durable.push(...this.#appliedUpTo(index).slice(record.durable.length));
     }
   }
 
   /** A node has been restored from another's snapshot; `view` is that of the node since. */
   onInstalled(node: NodeId, position: LogPosition, digest: number, view: RaftView): void {
-    const memory = this.#memoryOf(node);
+    const record = this.#recordOf(node);
     this.#checkRestored(node, position, digest);
-    const kept = view.log.lastIndex > position.index ? memory.durable.slice(position.index) : [];
-    const replaced = memory.durable.slice(position.index + kept.length);
-    memory.durable.length = 0;
-    memory.durable.push(...this.#appliedUpTo(position.index), ...kept);
+    const kept = view.log.lastIndex > position.index ? record.durable.slice(position.index) : [];
+    const replaced = record.durable.slice(position.index + kept.length);
+    record.durable.length = 0;
+    record.durable.push(...this.#appliedUpTo(position.index), ...kept);
     for (const entry of replaced) this.#checkReplaced(node, entry);
-    memory.snapshotIndex = position.index;
-    memory.commitIndex = Math.max(memory.commitIndex, position.index);
-    memory.lastApplied = position.index;
+    record.snapshotIndex = position.index;
+    record.commitIndex = Math.max(record.commitIndex, position.index);
+    record.lastApplied = position.index;
   }
 
   /** The state after an entry is the same, whether it was applied or restored. */
@@ -197,39 +197,39 @@ export class Checker {
 
   /** A batch has become durable on a node's disk. */
   onDurable(node: NodeId, persist: Persist): void {
-    const memory = this.#memoryOf(node);
+    const record = this.#recordOf(node);
     if (persist.hardState !== undefined) {
-      memory.isBlank = false;
+      record.isBlank = false;
       this.#votes.check(node, persist.hardState);
-      memory.hardState = persist.hardState;
+      record.hardState = persist.hardState;
     }
     // A batch that waited for room on a full disk may be written when a snapshot stands for it already: that replaces
     // nothing.
-    const entries = allSinglesOf(persist.entries).filter(({ index }) => index > memory.snapshotIndex);
+    const entries = allSinglesOf(persist.entries).filter(({ index }) => index > record.snapshotIndex);
     const first = entries[0];
     if (first === undefined) return;
-    const replaced = memory.durable.splice(first.index - 1);
+    const replaced = record.durable.splice(first.index - 1);
     for (const entry of entries) {
-      memory.durable.length = entry.index - 1;
-      memory.durable.push(entry);
-      this.#entries.check(node, memory.durable, entry.index - 1);
+      record.durable.length = entry.index - 1;
+      record.durable.push(entry);
+      this.#entries.check(node, record.durable, entry.index - 1);
     }
     for (const entry of replaced) {
-      if (memory.durable[entry.index - 1]?.term !== entry.term) this.#checkReplaced(node, entry);
+      if (record.durable[entry.index - 1]?.term !== entry.term) this.#checkReplaced(node, entry);
     }
   }
 
   /** A message leaves a node. */
   onSend(node: NodeId, to: NodeId, message: PeerMessage): void {
-    const memory = this.#memoryOf(node);
-    if (message.type === "RequestVoteRequest") this.#checkVote(node, memory, message.term, node);
+    const record = this.#recordOf(node);
+    if (message.type === "RequestVoteRequest") this.#checkVote(node, record, message.term, node);
     if (message.type === "RequestVoteResponse" && message.voteGranted) {
-      this.#checkVote(node, memory, message.requestTerm, to);
+      this.#checkVote(node, record, message.requestTerm, to);
     }
-    checkPromise(node, to, message, memory);
+    checkPromise(node, to, message, record);
   }
 
-  #checkVote(node: NodeId, { hardState }: NodeMemory, currentTerm: number, votedFor: NodeId): void {
+  #checkVote(node: NodeId, { hardState }: NodeRecord, currentTerm: number, votedFor: NodeId): void {
     this.#votes.check(node, { ...hardState, currentTerm, votedFor });
   }
 
@@ -289,31 +289,31 @@ export class Checker {
 
   /** An input has been handled, with all that followed from it. */
   afterStep(node: NodeId, view: RaftView): void {
-    const memory = this.#memoryOf(node);
-    this.#checkOrder(node, memory, view);
+    const record = this.#recordOf(node);
+    this.#checkOrder(node, record, view);
     const isLeader = view.role === "leader";
-    if (isLeader && (memory.role !== "leader" || memory.roleTerm !== view.currentTerm)) {
+    if (isLeader && (record.role !== "leader" || record.roleTerm !== view.currentTerm)) {
       this.#checkNewLeader(node, view);
     }
-    this.#checkCommit(node, memory.commitIndex, view, isLeader);
+    this.#checkCommit(node, record.commitIndex, view, isLeader);
     const { configuration } = view;
-    const wasLeader = memory.role === "leader" && memory.roleTerm === view.currentTerm;
-    if (isLeader && wasLeader && configuration.index > memory.configuration.index) {
+    const wasLeader = record.role === "leader" && record.roleTerm === view.currentTerm;
+    if (isLeader && wasLeader && configuration.index > record.configuration.index) {
       this.#members.checkAppended(
         view,
-        memory.configuration,
+        record.configuration,
         (other) => {
-          const { durable, lost } = this.#memoryOf(other);
+          const { durable, lost } = this.#recordOf(other);
           return Math.max(durable.length, lost.length);
         },
       );
     }
-    memory.configuration = configuration;
-    memory.role = view.role;
-    memory.roleTerm = view.currentTerm;
-    memory.currentTerm = view.currentTerm;
-    memory.commitIndex = view.commitIndex;
-    memory.lastApplied = view.lastApplied;
+    record.configuration = configuration;
+    record.role = view.role;
+    record.roleTerm = view.currentTerm;
+    record.currentTerm = view.currentTerm;
+    record.commitIndex = view.commitIndex;
+    record.lastApplied = view.lastApplied;
   }
 
   /** A node knows who leads a term: itself, or another. */
@@ -331,8 +331,8 @@ export class Checker {
 
   /** A node's log had entries removed after `after`; `view` is that of the node since. */
   onTruncated(node: NodeId, after: number, view: RaftView): void {
-    const memory = this.#memoryOf(node);
-    if (memory.role === "leader" && view.role === "leader" && memory.roleTerm === view.currentTerm) {
+    const record = this.#recordOf(node);
+    if (record.role === "leader" && view.role === "leader" && record.roleTerm === view.currentTerm) {
       throw new Violation(
         "leader-append-only",
         `node ${node}, leader of term ${view.currentTerm}, removed entries after ${after}`,
@@ -340,20 +340,20 @@ export class Checker {
     }
   }
 
-  #memoryOf(node: NodeId): NodeMemory {
-    const memory = this.#nodes.get(node);
-    if (memory === undefined) throw new RangeError(`node ${node} is not in the simulated cluster`);
-    return memory;
+  #recordOf(node: NodeId): NodeRecord {
+    const record = this.#nodes.get(node);
+    if (record === undefined) throw new RangeError(`node ${node} is not in the simulated cluster`);
+    return record;
   }
 
-  #checkOrder(node: NodeId, memory: NodeMemory, view: RaftView): void {
+  #checkOrder(node: NodeId, record: NodeRecord, view: RaftView): void {
     const { currentTerm, commitIndex, lastApplied, lastLogIndex } = view;
     if (
-      currentTerm < memory.currentTerm || commitIndex < memory.commitIndex || lastApplied < memory.lastApplied
+      currentTerm < record.currentTerm || commitIndex < record.commitIndex || lastApplied < record.lastApplied
     ) {
       throw new Violation(
         "monotonic-state",
-        `node ${node} went from term ${memory.currentTerm}, commit ${memory.commitIndex}, applied ${memory.lastApplied} ` +
+        `node ${node} went from term ${record.currentTerm}, commit ${record.commitIndex}, applied ${record.lastApplied} ` +
           `to term ${currentTerm}, commit ${commitIndex}, applied ${lastApplied}`,
       );
     }
@@ -419,7 +419,7 @@ export class Checker {
   /** A node that held it once and has lost it counts: it was promised, and the others must not forget it. */
   #holders(voters: readonly NodeId[], index: number, term: number): number {
     return voters.filter((voter) => {
-      const { durable, lost } = this.#memoryOf(voter);
+      const { durable, lost } = this.#recordOf(voter);
       return durable[index - 1]?.term === term || lost[index - 1]?.term === term;
     }).length;
   }

@@ -130,12 +130,12 @@ export class SimClient {
 
   /** Makes the calls of `begin` in one turn of the program, so that their puts travel together. */
   together(begin: () => void): void {
-    this.#process.take(begin);
+    this.#process.handle(begin);
   }
 
   /** The next request goes to this node first. */
   prefer(node: NodeId): void {
-    this.#process.take(() => {
+    this.#process.handle(() => {
       this.#maybeRestart();
       const { caller, configuration } = this.#started;
       caller.expectLeaderAt(configuration.servers[node - 1] as ServerAddress);
@@ -222,7 +222,7 @@ export class SimClient {
     this.#underWay++;
     started.underWay++;
     this.#isForLeader = false;
-    this.#process.take(() => begin(started, answered, failed));
+    this.#process.handle(() => begin(started, answered, failed));
   }
 
   /** A client that says that nothing was done must be right: the call is taken out of the history. */

@@ -46,7 +46,7 @@ export class Hearing {
   #begin(stream: ByteStream, requests: readonly ClientRequest[]): void {
     this.#stream = stream;
     stream.begin({
-      came: (byteCount) => this.#take(byteCount),
+      came: (byteCount) => this.#handle(byteCount),
       taken: () => {},
       ended: () => this.#end(),
     });
@@ -60,7 +60,7 @@ export class Hearing {
     stream.read(this.#buffer);
   }
 
-  #take(byteCount: number | null): void {
+  #handle(byteCount: number | null): void {
     if (byteCount === null) return this.#end();
     this.#reader.push(this.#buffer.subarray(0, byteCount));
     for (let packet = this.#reader.next(); packet !== undefined; packet = this.#reader.next()) {

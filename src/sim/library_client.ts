@@ -58,7 +58,7 @@ export class LibraryClient {
     while (this.#platform.isTold) {
       this.#platform.isTold = false;
       for (let i = 0; i < PROMISES_DEEP; i++) await undefined;
-      this.#platform.process.take(() => {});
+      this.#platform.process.handle(() => {});
     }
   }
 

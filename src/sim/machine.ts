@@ -126,7 +126,7 @@ export class Machine {
     });
     this.#process = process;
     this.#life++;
-    process.take(() => {
+    process.handle(() => {
       try {
         this.#boot(process);
       } catch (error) {
@@ -145,7 +145,7 @@ export class Machine {
     const store = this.#hooks.makeStore?.() ?? new Store();
     const node = new Node(nodeOptions(this.id, settings, members, this.flags), {
       platform: this.#hooks.platform?.(process) ?? process,
-      log: () => {},
+      log: undefined,
       addresses: { listensAt },
       hostFacts: () => ({ version: "", uptimeMs: 0, freeBytes: 0, warnings: [] }),
       store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
@@ -272,7 +272,7 @@ export class Machine {
     const process = this.#process;
     const port = this.#world.streams.portAt(addressAt(this.#port).clientPort);
     if (process === undefined || port === undefined || !this.isUp) return;
-    process.take(() => {
+    process.handle(() => {
       const typist = new Stream(process, process);
       port.accept(typist);
       const message = { type: "ConsoleRequest", line: `new-state ${role}` } as const;

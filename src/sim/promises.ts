@@ -8,7 +8,7 @@ import type { HardState, NodeId } from "../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
 /** What a node has made durable: a model of its disk. */
-export interface DurableMemory {
+export interface DiskRecord {
   readonly hardState: HardState;
   /** Whether it holds nothing, not even a term. */
   readonly isBlank: boolean;
@@ -19,8 +19,8 @@ export interface DurableMemory {
 }
 
 /** Throws a {@linkcode Violation} if `message`, about to leave `node`, says more than its disk would bear out. */
-export function checkPromise(node: NodeId, to: NodeId, message: PeerMessage, memory: DurableMemory): void {
-  const broken = brokenPromise(node, to, message, memory);
+export function checkPromise(node: NodeId, to: NodeId, message: PeerMessage, record: DiskRecord): void {
+  const broken = brokenPromise(node, to, message, record);
   if (broken !== undefined) throw new Violation("sync-before-send", `node ${node} ${broken} durable`);
 }
 
@@ -29,7 +29,7 @@ function brokenPromise(
   node: NodeId,
   to: NodeId,
   message: PeerMessage,
-  { hardState: { currentTerm, votedFor }, durable, snapshotIndex }: DurableMemory,
+  { hardState: { currentTerm, votedFor }, durable, snapshotIndex }: DiskRecord,
 ): string | undefined {
   const { term } = message;
   switch (message.type) {

@@ -69,7 +69,7 @@ class Conversation {
     this.stream = stream;
     if (isOpen !== undefined) stream.isWanted = isOpen;
     stream.begin({
-      came: (byteCount) => this.#take(byteCount ?? 0),
+      came: (byteCount) => this.#handle(byteCount ?? 0),
       taken: () => {},
       ended: () => {},
     });
@@ -81,7 +81,7 @@ class Conversation {
     return String(this.#answered.push(answered));
   }
 
-  #take(byteCount: number): void {
+  #handle(byteCount: number): void {
     this.#reader.push(this.#buffer.subarray(0, byteCount));
     for (const { envelope, message } of packetsOf(this.#reader)) {
       if ("transactionId" in envelope) {

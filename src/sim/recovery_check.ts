@@ -6,16 +6,16 @@
 import type { Entry } from "../../packraft/mod.ts";
 import type { NodeId, Recovered } from "../raft/mod.ts";
 import { isSameEntry } from "./entry_book.ts";
-import type { DurableMemory } from "./promises.ts";
+import type { DiskRecord } from "./promises.ts";
 import { Violation } from "./violation.ts";
 
 /**
  * Throws if a node has not found all that it had made durable. Returns the entries that others have replaced: a batch
  * that was written and not synced may have survived.
  */
-export function replacedSince(node: NodeId, memory: DurableMemory, recovered: Recovered): Entry[] {
+export function replacedSince(node: NodeId, record: DiskRecord, recovered: Recovered): Entry[] {
   const { currentTerm, votedFor } = recovered.hardState;
-  const { hardState, durable } = memory;
+  const { hardState, durable } = record;
   if (
     currentTerm < hardState.currentTerm ||
     (currentTerm === hardState.currentTerm && hardState.votedFor !== 0 && votedFor !== hardState.votedFor)
@@ -26,10 +26,10 @@ export function replacedSince(node: NodeId, memory: DurableMemory, recovered: Re
         `${hardState.currentTerm}, vote for ${hardState.votedFor}`,
     );
   }
-  if (recovered.snapshot.index < memory.snapshotIndex) {
+  if (recovered.snapshot.index < record.snapshotIndex) {
     throw new Violation(
       "recovery-is-exact",
-      `node ${node} recovered a snapshot up to ${recovered.snapshot.index}, and had one up to ${memory.snapshotIndex}`,
+      `node ${node} recovered a snapshot up to ${recovered.snapshot.index}, and had one up to ${record.snapshotIndex}`,
     );
   }
   // A batch that was written but not synced may have survived: then the log is longer, or ends differently.
@@ -38,7 +38,7 @@ export function replacedSince(node: NodeId, memory: DurableMemory, recovered: Re
   const found = (entry: Entry) => recovered.entries[entry.index - 1 - recovered.base.index];
   const lost = left.find((entry) => !isSameEntry(entry, found(entry)));
   // Entries that contradict an installed snapshot go with the whole log, which then ends with the snapshot.
-  const isSuperseded = recovered.snapshot.index > memory.snapshotIndex && recovered.entries.length === 0;
+  const isSuperseded = recovered.snapshot.index > record.snapshotIndex && recovered.entries.length === 0;
   if (lost !== undefined && found(lost) === undefined && !isSuperseded) {
     throw new Violation(
       "recovery-is-exact",

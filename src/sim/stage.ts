@@ -204,12 +204,12 @@ export class Stage {
 
   /** Flips a bit on the disk and ends the process; `at` is a part of the log's length, from 0 to 1. */
   corrupt(node: NodeId, at: number): void {
-    this.#world.flipBit(node, (durableBytes) => Math.floor(durableBytes * at));
+    this.#world.flipBit(node, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes * at) });
   }
 
   /** Flips a bit of one byte of the newest segment of the log, or of the snapshot, and ends the process. */
   corruptByte(node: NodeId, kind: "log" | "snapshot", offset: number): void {
-    this.#world.flipByte(node, kind, offset);
+    this.#world.flipBit(node, { kind, offsetOf: () => offset });
   }
 
   /** The disk operation number `operation` from now fails. */

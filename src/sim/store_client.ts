@@ -231,7 +231,7 @@ export class StoreClient {
     const ear = this.#world.hear(this.#client.id, node, question, (response) => {
       if (hearing !== this.#hearing) return;
       heardMs = queue.nowMs;
-      const outcome = this.#take(watch, response);
+      const outcome = this.#handle(watch, response);
       if (outcome === "over") next();
       if (outcome !== "gone") return;
       end();
@@ -241,7 +241,7 @@ export class StoreClient {
     if (this.#random.chance(0.5)) queue.after(this.#random.next() * WATCHED_FOR_MS, next);
   }
 
-  #take(watch: WatchJudge, response: ClientResponse | "refused"): "more" | "over" | "gone" {
+  #handle(watch: WatchJudge, response: ClientResponse | "refused"): "more" | "over" | "gone" {
     if (response === "refused" || response.type !== "SubscribeResponse") return "over";
     for (const news of response.news) {
       if (!watch.told(NEWS.read(new ByteReader(news)))) return "gone";

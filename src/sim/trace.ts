@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ReplicaEvent } from "../replica/mod.ts";
 
 /** What a line is about, for a story to choose by. */
 export type TraceKind =
@@ -25,6 +26,13 @@ export type TraceKind =
   /** What a scenario is about: a story keeps it before all else. */
   | "deed"
   | "note";
+
+/** The kinds of the events of a replica that are more than notes. */
+export const KIND_OF_EVENT: { readonly [Kind in ReplicaEvent["kind"]]?: TraceKind } = {
+  role: "role",
+  truncated: "log",
+  committed: "commit",
+};
 
 /** One thing that happened, for people. */
 export interface TraceLine {

@@ -42,7 +42,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   readonly #watch: Watch;
   readonly #output: ReplicaOutput<ClientAsker>;
   readonly #answers = new AnswerWatch();
-  readonly #asked = new WeakMap<ClientAsker, Asked>();
+  readonly #asked = new Map<ClientAsker, Asked>();
   /** What the onlooker heard last: up to which entry the state is, and since when, by the true time, it is current. */
   #shownUpTo = -1;
   #shownSinceMs = -Infinity;
@@ -147,6 +147,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     const { node, world, hooks: { respond }, trueMs } = this.#watch;
     if (asker === ONLOOKER) return judgeForOnlooker(node, world, [...responses]);
     const asked = this.#asked.get(asker);
+    this.#asked.delete(asker);
     if (!Array.isArray(responses) || asked === undefined) return this.#output.answer(asker, responses);
     const left: readonly ClientResponse[] = respond?.(responses) ?? responses;
     const [first] = left;

@@ -16,13 +16,14 @@ import {
 import { type Fault, sentenceOfFault } from "./actions.ts";
 import { writtenAt } from "./answered_writes.ts";
 import { addressAt, beginningOf } from "./beginnings.ts";
+import { flipBit, type FlipTarget } from "./bit_flips.ts";
 import { Checker } from "./checker.ts";
 import { type ClientConfiguration, type ClientWorld, SimClient } from "./client.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./directories.ts";
 import { EventQueue } from "../platform/virtual/event_queue.ts";
 import { Hearing } from "./hearing.ts";
 import { HistoryRecorder } from "./history.ts";
-import { DATA_PATH, Machine } from "./machine.ts";
+import { Machine } from "./machine.ts";
 import type { MachineWorld } from "./machine_world.ts";
 import { isMembershipFault, Membership, type MembershipWorld } from "./membership.ts";
 import type { Mutant } from "./mutant.ts";
@@ -37,7 +38,7 @@ import { packetsIn, Questions } from "./questions.ts";
 import type { Settings } from "./settings.ts";
 import { Soundness, type SoundnessWorld } from "./soundness.ts";
 import { StoreClient } from "./store_client.ts";
-import { Trace, type TraceKind } from "./trace.ts";
+import { KIND_OF_EVENT, Trace } from "./trace.ts";
 import { Violation } from "./violation.ts";
 import { WallClock } from "../platform/virtual/wall_clock.ts";
 
@@ -332,27 +333,11 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     return this.checker.committedUpTo > 0;
   }
 
-  /** Flips a bit of the byte at `offset` of the newest segment of a node's log, or of its snapshot. */
-  flipByte(node: NodeId, kind: "log" | "snapshot", offset: number): void {
-    const { disk } = this.machine(node);
-    const path = disk.paths().findLast((name) => name.startsWith(`${DATA_PATH}/${kind}-`));
-    if (path === undefined) throw new RangeError(`node ${node} has no ${kind}`);
-    disk.flipBit(path, offset);
+  /** Flips a durable bit of a node's files, and ends the node: it finds the damage when it starts again. */
+  flipBit(node: NodeId, target?: FlipTarget): void {
+    if (!flipBit(this.machine(node).disk, this.#restartRandom, target)) return;
     this.soundness.forgets(node);
     this.machine(node).kill();
-  }
-
-  /** Flips a durable bit: of the newest part of a node's log, at `offsetOf` its durable size, or anywhere. */
-  flipBit(node: NodeId, offsetOf?: (durableBytes: number) => number): void {
-    const { disk } = this.machine(node);
-    const paths = disk.paths().filter((name) => name.startsWith(`${DATA_PATH}/`) && name.endsWith(".pack"));
-    const newest = paths.findLast((name) => name.startsWith(`${DATA_PATH}/log-`));
-    const path = offsetOf === undefined && paths.length > 0 ? this.#restartRandom.pick(paths) : newest;
-    if (path === undefined) return;
-    if (offsetOf !== undefined) disk.flipBit(path, offsetOf(disk.durableBytes(path)?.length ?? 0));
-    else if (disk.flipRandomBit(path) === undefined) return;
-    this.soundness.forgets(node);
-    this.machine(node).kill(); // to be found when it starts again
   }
 
   #maybeRestart(machine: Machine): void {
@@ -460,9 +445,3 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind);
   }
 }
-
-const KIND_OF_EVENT: { readonly [Kind in ReplicaEvent["kind"]]?: TraceKind } = {
-  role: "role",
-  truncated: "log",
-  committed: "commit",
-};

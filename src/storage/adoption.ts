@@ -18,8 +18,8 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
   const state = { restore: (pages: Iterable<Uint8Array>) => [...pages].length };
   const directory = DataDirectory.open(fileSystem, path, identity, { drawId: noId }, state);
   try {
-    const { hardState, memory } = directory.recovered;
-    if (memory !== "copied") throw new Error(`${path}: the memory is ${memory}, and not that of a copy`);
+    const { hardState, recall } = directory.recovered;
+    if (recall !== "copied") throw new Error(`${path}: the memory is ${recall}, and not that of a copy`);
     // The first batch begins a new segment, and its header says where the directory is.
     const { owedEnd: _, ...trusted } = hardState;
     directory.append({ sequence: 1, hardState: trusted, entries: [] });

@@ -14,7 +14,7 @@
  */
 import { isNewer } from "../raft/configurations.ts";
 import { lastIndexAfter } from "../raft/entry_span.ts";
-import type { DiskMemory, LogPosition, Recovered } from "../raft/types.ts";
+import type { LogPosition, Recall, Recovered } from "../raft/types.ts";
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./recovery.ts";
 import { checkOwner, type SnapshotFile, type Survey, surveyDirectory } from "./directory_survey.ts";
 import { type DiskGuard } from "./disk_guard.ts";
@@ -112,9 +112,9 @@ export function openDirectory(
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey.owner, lockIdentity, log, lock.notedMs);
-  const memory = memoryOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
+  const recall = recallOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
   // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
-  const mustBegin = memory === "lost" || memory === "copied" || copied !== undefined || log.end === undefined;
+  const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
   const garbage = garbageOf(survey, log, restored.info);
   // Cutting changes the file, and a stop before the next batch would leave it looking like one that was put back.
   if (!mustBegin && log.tear !== undefined) lock.note();
@@ -138,7 +138,7 @@ export function openDirectory(
     // Where there is no segment at all, the first one is lost, and its name is not used again.
     highestSequence: survey.segments.at(-1)?.sequence ?? 1,
     mustBegin,
-    mustRejoin: memory === "lost",
+    mustRejoin: recall === "lost",
     voided: mustBegin ? garbage : [],
   });
   if (!mustBegin) { for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one)); }
@@ -151,7 +151,7 @@ export function openDirectory(
       base: { index: log.base.index, term: log.base.term },
       entries: log.entries,
       commitIndex,
-      memory,
+      recall,
     },
     report: {
       path,
@@ -263,7 +263,7 @@ export function restoreNewest(
 }
 
 /** What a directory remembers of its node's past. */
-export function memoryOf(
+export function recallOf(
   { log, damage, copied, hasSnapshot }: {
     readonly log: RecoveredLog;
     readonly damage: Damage | undefined;
@@ -271,7 +271,7 @@ export function memoryOf(
     readonly hasSnapshot: boolean;
   },
   { isRejoining }: Pick<OpenOptions, "isRejoining">,
-): DiskMemory {
+): Recall {
   if (!log.hasHardState && !hasSnapshot && damage === undefined) return "new";
   if (damage !== undefined || isRejoining === true) return "lost";
   // A copied directory may have begun, and still lack what others had: then it asks once more, or a person adopts it.

@@ -71,7 +71,7 @@ export function encodeFileHeader(
   const writer = new ByteWriter(FILE_HEADER_BYTES);
   writer.raw(magicBytes(magic));
   writer.u16(FORMAT_VERSION);
-  writer.raw(new Uint8Array(6));
+  writer.zeros(6);
   writer.raw(owner.directoryId);
   writeU64(writer, owner.node);
   writeU64(writer, owner.lockIdentity);
@@ -79,9 +79,9 @@ export function encodeFileHeader(
   writer.text(owner.clusterId, MAX_CLUSTER_ID_BYTES);
   writer.text(owner.clusterUid, MAX_CLUSTER_UID_BYTES);
   writer.text(owner.machineName, MAX_MACHINE_NAME_BYTES);
-  writer.raw(new Uint8Array(CRC_OFFSET - writer.length));
+  writer.zeros(CRC_OFFSET - writer.length);
   writer.u32(crc32(writer.view()));
-  return writer.finish();
+  return writer.take();
 }
 
 /**
@@ -139,7 +139,7 @@ export function readU64(reader: ByteReader): number {
 }
 
 function magicBytes(magic: string): Uint8Array {
-  return Uint8Array.from(magic, (letter) => letter.charCodeAt(0));
+  return new Uint8Array(magic.length).map((_, at) => magic.charCodeAt(at));
 }
 
 function invalid(problem: string): { readonly kind: "invalid"; readonly problem: string } {

@@ -5,10 +5,10 @@
  * @module
  */
 import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
-import type { DiskMemory, Entry } from "../raft/types.ts";
+import type { Entry, Recall } from "../raft/types.ts";
 import { findChain } from "./segment_chain.ts";
 import { type RecoveredLog, recoverLog, type Tear } from "./recovery.ts";
-import { memoryOf, restoreNewest, whyCopied } from "./directory_opening.ts";
+import { recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
 import { checkOwner, type SegmentFile, type Survey, surveyDirectory } from "./directory_survey.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
@@ -88,7 +88,7 @@ export interface Inspection {
   /** The entries that can be relied on. The first of them may be in the snapshot too. */
   readonly entries: readonly Entry[];
   /** What a start would find. */
-  readonly memory: DiskMemory;
+  readonly recall: Recall;
   /** The records of a segment, in order, past damage as well. Without a header there are none. */
   records(segment: InspectedSegment): Iterable<InspectedRecord>;
 }
@@ -163,7 +163,7 @@ export function inspectDirectory(
     commitIndex: Math.max(restored.info?.index ?? 0, Math.min(log.mark.commitIndex, lastIndex)),
     writtenMs: log.mark.writtenMs,
     entries: log.entries,
-    memory: memoryOf({ log, damage: firstDamage, copied, hasSnapshot: newest !== undefined }, {}),
+    recall: recallOf({ log, damage: firstDamage, copied, hasSnapshot: newest !== undefined }, {}),
     records: (segment) => recordsOf(fileSystem, survey, segment),
   };
 }

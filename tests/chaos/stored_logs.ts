@@ -44,8 +44,8 @@ export function storedLogs(cluster: TestCluster): Map<number, StoredLog> {
       store,
     );
     try {
-      const { memory, base, entries } = directory.recovered;
-      if (memory === "lost") throw new Error(`node ${id} does not remember everything`);
+      const { recall, base, entries } = directory.recovered;
+      if (recall === "lost") throw new Error(`node ${id} does not remember everything`);
       return [id, { after: base.index, entries: allSinglesOf(entries), store }];
     } finally {
       directory.close();

@@ -46,8 +46,8 @@ directoryTest(
     assertStringIncludes(out, "every byte is what was written");
     const found = JSON.parse((await run("check", `${path}/`, "--json")).out);
     assertSpelling(found);
-    const { ok, last_index: lastIndex, memory, node } = found;
-    assertEquals([ok, lastIndex, memory, node], [true, 31, "whole", 3]);
+    const { ok, last_index: lastIndex, recall, node } = found;
+    assertEquals([ok, lastIndex, recall, node], [true, 31, "whole", 3]);
     assertEquals(contentOf(path), before);
   },
 );

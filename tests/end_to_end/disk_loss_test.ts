@@ -142,11 +142,11 @@ testOnProcesses("every flipped byte of a real directory is found", async () => {
   const fileSystem = new DenoFileSystem();
   const shown = () => {
     try {
-      const { damage, lockProblem, superfluous, memory, tear, lastIndex } = inspectDirectory(
+      const { damage, lockProblem, superfluous, recall, tear, lastIndex } = inspectDirectory(
         fileSystem,
         directory,
       );
-      return JSON.stringify({ damage, lockProblem, superfluous, memory, tear, lastIndex });
+      return JSON.stringify({ damage, lockProblem, superfluous, recall, tear, lastIndex });
     } catch (error) {
       return String(error); // refused as a whole
     }

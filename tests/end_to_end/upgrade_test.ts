@@ -93,7 +93,7 @@ testOnProcesses(
     await eventually("the level to be raised", LIMIT_MS, () => cluster.node(1).countLogged(RAISED) > 0);
     using client = cluster.client();
     await client.submit(appending("a"));
-    const third = cluster.place(cluster.freshAddress(3), [
+    const third = cluster.nodeAt(cluster.freshAddress(3), [
       "--join",
       `127.0.0.1:${cluster.node(1).address.clientPort}`,
     ]);

@@ -9,7 +9,7 @@ Deno.test("TurnWatch counts long turns, and names what a very long one began wit
   const watch = new TurnWatch(new TroubleLog((line) => lines.push(line), now), now);
   for (const [tookMs, count] of [[5, 1], [30, 1], [250, 3]] as const) {
     watch.begin("AppendEntriesRequest");
-    for (let i = 0; i < count; i++) watch.took();
+    for (let i = 0; i < count; i++) watch.countInput();
     assertEquals(watch.isLong, false);
     nowMs += tookMs;
     assertEquals(watch.isLong, tookMs > 10);

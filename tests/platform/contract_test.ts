@@ -81,7 +81,7 @@ function virtualGround(loss: number): Ground {
     near,
     far,
     directory: "/data",
-    run: (platform, step) => (platform === near ? near : far).take(step),
+    run: (platform, step) => (platform === near ? near : far).handle(step),
     open: () => Promise.resolve({ port: streams.open(far, 7_001), number: 7_001 }),
     until: (what, isSo) => {
       while (!isSo()) assert(queue.runNext(60_000), `did not come about: ${what}`);

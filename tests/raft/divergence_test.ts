@@ -41,7 +41,9 @@ Deno.test("states that are equal are compared at every heartbeat, and nobody is 
   const cluster = clusterWith(3, 20, {});
   beat(cluster, 20);
   assertEquals(verdicts(cluster), []);
-  const states = [...cluster.server(1).view.progress?.values() ?? []].map(({ state }) => state.agreesUpTo);
+  const states = [...cluster.server(1).view.progress?.values() ?? []].map(({ comparison }) =>
+    comparison.agreesUpTo
+  );
   assertEquals(states, [21, 21]);
 });
 

@@ -14,14 +14,14 @@ function someEntries(after: number, count: number, term: number): Entry[] {
     const commands = KINDS[index % 3] === "command" && index % 5 < 2 ? index % 100 + 1 : undefined;
     next += commands ?? 1;
     const offset = (at % 10) * 10;
-    const memory = memories[Math.floor(at / 10)] ?? new Uint8Array(100);
-    memory[offset] = index % 251;
+    const recall = memories[Math.floor(at / 10)] ?? new Uint8Array(100);
+    recall[offset] = index % 251;
     return {
       index,
       term: term + (index % 700 === 0 ? 1 : 0),
       kind: KINDS[index % 3] ?? "noop",
       ...(commands && { count: commands }),
-      data: memory.subarray(offset, offset + (index % 11)),
+      data: recall.subarray(offset, offset + (index % 11)),
     };
   });
 }

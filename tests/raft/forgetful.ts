@@ -7,15 +7,14 @@ import { assert } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
 import {
   type Configuration,
-  type DiskMemory,
   type Entry,
   type HardState,
-  type Memory,
   NOTHING_RECOVERED,
   type Outgoing,
   type Persist,
   type RaftEvent,
   RaftServer,
+  type Recall,
   type RejoinResponse,
 } from "../../src/raft/mod.ts";
 import { HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
@@ -40,7 +39,7 @@ export class Forgetful {
   sent: Outgoing[] = [];
 
   constructor(
-    memory: DiskMemory,
+    recall: Recall,
     options: ForgetfulOptions = {},
   ) {
     const { voters = [1, 2, 3], hardState = { currentTerm: 0, votedFor: 0 }, entries = [] } = options;
@@ -52,7 +51,7 @@ export class Forgetful {
       random: () => (drawn++ % 97) / 97,
       isNewCluster,
     };
-    this.server = new RaftServer(raft, { ...NOTHING_RECOVERED, hardState, entries, commitIndex, memory }, 0);
+    this.server = new RaftServer(raft, { ...NOTHING_RECOVERED, hardState, entries, commitIndex, recall }, 0);
   }
 
   get view() {
@@ -100,10 +99,10 @@ export class Forgetful {
   answer(
     from: number,
     term: number,
-    memory: Memory = "whole",
-    fields: Partial<Omit<RejoinResponse, "type" | "term" | "memory">> = {},
+    recall: Recall = "whole",
+    fields: Partial<Omit<RejoinResponse, "type" | "term" | "recall">> = {},
   ): PeerMessage[] {
-    return this.receive(from, rejoinResponse({ term, round: this.round, memory, ...fields }));
+    return this.receive(from, rejoinResponse({ term, round: this.round, recall, ...fields }));
   }
 
   /** The leader `from` of `term` has noted that it begins a new life with the entry at `life`. */

@@ -94,7 +94,7 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant("RejoinResponse" as const),
     term: number,
     round: number,
-    memory: fc.constantFrom("whole" as const, "lost" as const, "new" as const, "copied" as const),
+    recall: fc.constantFrom("whole" as const, "lost" as const, "new" as const, "copied" as const),
     isAdmitted: fc.boolean(),
     life: number,
     isElsewhere: fc.boolean(),

@@ -12,7 +12,6 @@ import { assert, assertEquals } from "@std/assert";
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import {
   type Configuration,
-  type DiskMemory,
   type Entry,
   type HardState,
   type Input,
@@ -28,6 +27,7 @@ import {
   RaftServer,
   type RaftView,
   type Ready,
+  type Recall,
   type Recovered,
 } from "../../src/raft/mod.ts";
 import { appendResponse, emptyReady, isEmptyReady, preVoteResponse, voteResponse } from "./messages.ts";
@@ -42,7 +42,7 @@ export interface TestOptions extends Partial<Omit<RaftOptions, "id">> {
   readonly entries?: readonly Entry[];
   readonly nowMs?: number;
   /** What the disk remembers, until a hard state is written to it. */
-  readonly memory?: DiskMemory;
+  readonly recall?: Recall;
   /** The hash of the state machine after the entry at an index; without, the server is told none. */
   readonly hashAfter?: (index: number) => number;
 }
@@ -66,7 +66,7 @@ export function membersOf(voters: readonly NodeId[], learners: readonly NodeId[]
 export class TestServer {
   readonly options: RaftOptions;
   /** What would survive a crash. */
-  disk: { hardState: HardState; entries: Entry[]; commitIndex: number; memory: DiskMemory };
+  disk: { hardState: HardState; entries: Entry[]; commitIndex: number; recall: Recall };
   /** What was handed out to be written and is not reported as durable yet. */
   writing: Persist[] = [];
   /** What was handed out to be applied in this life. */
@@ -79,7 +79,7 @@ export class TestServer {
 
   constructor(id: NodeId, voters: readonly NodeId[], options: TestOptions = {}) {
     const { hardState = { currentTerm: 0, votedFor: 0 }, entries = [], nowMs = 0, ...more } = options;
-    const { memory = "whole", hashAfter, ...rest } = more;
+    const { recall = "whole", hashAfter, ...rest } = more;
     this.options = {
       id,
       configuration: membersOf(voters),
@@ -95,7 +95,7 @@ export class TestServer {
       random: () => 0.5,
       ...rest,
     };
-    this.disk = { hardState, entries: [...entries], commitIndex: 0, memory };
+    this.disk = { hardState, entries: [...entries], commitIndex: 0, recall };
     this.#hashAfter = hashAfter;
     this.nowMs = nowMs;
     this.#server = new RaftServer(this.options, this.#recovered(), nowMs);
@@ -227,7 +227,7 @@ export class TestServer {
 
   /** A new disk takes the place of the old one. */
   wipe(): void {
-    this.disk = { hardState: { currentTerm: 0, votedFor: 0 }, entries: [], commitIndex: 0, memory: "new" };
+    this.disk = { hardState: { currentTerm: 0, votedFor: 0 }, entries: [], commitIndex: 0, recall: "new" };
     this.writing = [];
     this.restart();
   }
@@ -235,7 +235,7 @@ export class TestServer {
   #write(persist: Persist, entryCount: number): void {
     if (persist.hardState !== undefined) {
       this.disk.hardState = persist.hardState;
-      this.disk.memory = "whole";
+      this.disk.recall = "whole";
     }
     this.disk.commitIndex = Math.max(this.disk.commitIndex, persist.commitIndex ?? 0);
     for (const entry of persist.entries.slice(0, entryCount)) {
@@ -247,8 +247,8 @@ export class TestServer {
   }
 
   #recovered(): Recovered {
-    const { hardState, entries, commitIndex, memory } = this.disk;
-    return { ...NOTHING_RECOVERED, hardState, entries: [...entries], commitIndex, memory };
+    const { hardState, entries, commitIndex, recall } = this.disk;
+    return { ...NOTHING_RECOVERED, hardState, entries: [...entries], commitIndex, recall };
   }
 }
 

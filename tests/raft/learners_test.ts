@@ -186,7 +186,7 @@ Deno.test("a promoted voter stands itself when the leader is gone, and is electe
   const cluster = new TestCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
-  cluster.add(4, { memory: "new" });
+  cluster.add(4, { recall: "new" });
   cluster.change(1, register(4));
   cluster.wait(11 * HEARTBEAT_MS);
   assertEquals([...cluster.servers.values()].map(({ view }) => shown(view.committedConfiguration)), [
@@ -209,7 +209,7 @@ Deno.test("a server that was away follows a leader of which it has never heard, 
   cluster.heartbeat(1);
   cluster.crash(3);
   for (const id of [4, 5]) {
-    cluster.add(id, { memory: "new" });
+    cluster.add(id, { recall: "new" });
     cluster.change(1, register(id));
     cluster.wait(10 * HEARTBEAT_MS);
   }

@@ -263,13 +263,13 @@ function settledCluster(size: number): TestCluster {
 Deno.test("from the registration to the vote: a node with an empty disk begins, catches up and becomes a voter by itself", () => {
   const cluster = settledCluster(3);
   const leader = cluster.server(1);
-  const four = cluster.add(4, { memory: "new" });
+  const four = cluster.add(4, { recall: "new" });
   cluster.wait(2 * HEARTBEAT_MS);
   assertEquals(four.view.role, "rejoining", "it is not registered");
   cluster.change(1, register(4));
   cluster.wait(10 * HEARTBEAT_MS);
   assertEquals([shown(leader.view.committedConfiguration), four.view.role], ["1 2 3 4", "follower"]);
-  assertEquals([four.log, four.disk.memory, four.view.life], [
+  assertEquals([four.log, four.disk.recall, four.view.life], [
     leader.log,
     "whole",
     memberOf(leader, 4)?.life,

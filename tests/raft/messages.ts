@@ -115,7 +115,7 @@ export function rejoinResponse(
 ): RejoinResponse {
   return {
     type: "RejoinResponse",
-    memory: "whole",
+    recall: "whole",
     isAdmitted: false,
     life: 0,
     isElsewhere: false,

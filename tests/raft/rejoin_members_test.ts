@@ -147,7 +147,7 @@ Deno.test("a server that comes back after all others were replaced finds them, a
   cluster.heartbeat(1);
   cluster.crash(3);
   for (const id of [4, 5]) {
-    cluster.add(id, { memory: "new" });
+    cluster.add(id, { recall: "new" });
     cluster.change(1, register(id));
     cluster.wait(10 * HEARTBEAT_MS);
   }
@@ -174,7 +174,7 @@ Deno.test("a moved cluster does not wait for the vote of a life that a log says 
     kind: "message",
     from: 3,
     life: 0,
-    message: rejoinResponse({ term: 1, round, memory: "whole", ...end }),
+    message: rejoinResponse({ term: 1, round, recall: "whole", ...end }),
   });
   node.take();
   assertEquals(node.view.role, "follower", "for nodes 2 and 3 are no majority by the log of node 2");

@@ -30,8 +30,8 @@ function toldOf<Kind extends RaftEvent["kind"]>(kind: Kind, node: Forgetful, ans
 }
 
 Deno.test("a node that may have forgotten something takes part in nothing, and asks the others", () => {
-  for (const memory of ["new", "lost", "copied"] as const) {
-    const node = new Forgetful(memory, { entries: memory === "new" ? [] : logOf(1) });
+  for (const recall of ["new", "lost", "copied"] as const) {
+    const node = new Forgetful(recall, { entries: recall === "new" ? [] : logOf(1) });
     assertEquals(node.view.role, "rejoining");
     assertEquals(node.wait(ELECTION_MAX_MS * 3).map(({ type }) => type), ["RejoinRequest", "RejoinRequest"]);
     for (
@@ -157,7 +157,7 @@ Deno.test("a node alone is new when nobody has spoken to it for an election time
 
   const damaged = new Forgetful("lost", { voters: [1], entries: logOf(1) });
   assertEquals(toldOf("rejoinImpossible", damaged, () => {}), [
-    { kind: "rejoinImpossible", memory: "lost", without: [] },
+    { kind: "rejoinImpossible", recall: "lost", without: [] },
   ]);
   assertEquals(damaged.view.role, "rejoining");
 });
@@ -274,7 +274,7 @@ Deno.test("where too few remember anything it says so, but not before that has b
     node.answer(2, 4);
     node.answer(3, 0, "new");
   });
-  assertEquals(told, [{ kind: "rejoinImpossible", memory: "lost", without: [3] }]);
+  assertEquals(told, [{ kind: "rejoinImpossible", recall: "lost", without: [3] }]);
 });
 
 Deno.test("whoever is asked answers with its term when that is durable, and changes nothing", () => {

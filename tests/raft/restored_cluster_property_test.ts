@@ -69,7 +69,7 @@ class Run {
       const isMoved = disks[at] === this.#backups.get(id) || this.#random() < 0.6;
       this.#cluster.server(id).disk = {
         ...disk,
-        memory: disk.memory === "whole" && isMoved ? "copied" : disk.memory,
+        recall: disk.recall === "whole" && isMoved ? "copied" : disk.recall,
       };
       this.#cluster.restart(id);
     }
@@ -112,14 +112,14 @@ class Run {
 
   #backUp(id: NodeId): void {
     const { disk } = this.#cluster.server(id);
-    if (disk.memory === "whole") this.#backups.set(id, structuredClone(disk));
+    if (disk.recall === "whole") this.#backups.set(id, structuredClone(disk));
   }
 
   #register(leader: NodeId): void {
     const id = this.#ids.length + 1;
     if (id > 7) return;
     this.#cluster.change(leader, register(id));
-    this.#cluster.add(id, { memory: "new" });
+    this.#cluster.add(id, { recall: "new" });
     this.story.push(`node ${id} comes`);
   }
 

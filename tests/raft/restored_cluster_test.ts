@@ -16,8 +16,8 @@ function textsOf(server: TestServer): string[] {
 function restore(cluster: TestCluster, disks: readonly Disk[], unmoved: readonly number[] = []): void {
   for (const server of cluster.alive) cluster.crash(server.id);
   for (const [at, disk] of disks.entries()) {
-    const memory = unmoved.includes(at + 1) ? "whole" : "copied";
-    cluster.server(at + 1).disk = { ...structuredClone(disk), memory };
+    const recall = unmoved.includes(at + 1) ? "whole" : "copied";
+    cluster.server(at + 1).disk = { ...structuredClone(disk), recall };
     cluster.restart(at + 1);
   }
 }

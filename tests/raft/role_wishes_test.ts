@@ -72,7 +72,7 @@ Deno.test("who has the role already, or may not have it, says so and does nothin
   assertEquals(refusalOf(learner, "candidate"), [noVoter]);
   learner.receiveDurably(1, appendRequest({ term: 1 }));
   assertEquals(refusalOf(learner, "leader"), [noVoter]);
-  const lost = new TestServer(1, [1, 2, 3], { memory: "lost" });
+  const lost = new TestServer(1, [1, 2, 3], { recall: "lost" });
   lost.settle();
   assertEquals(refusalOf(lost, "leader"), [
     "it does not remember all that it promised, and takes no part yet",

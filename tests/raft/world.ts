@@ -75,7 +75,7 @@ export class World {
     });
     this.cluster = new TestCluster(size, options);
     for (let id = size + 1; id <= size + spares; id++) {
-      this.cluster.add(id, { ...options(id), memory: "new" });
+      this.cluster.add(id, { ...options(id), recall: "new" });
     }
     this.invariants = new Invariants(this.cluster);
   }

@@ -134,16 +134,16 @@ Deno.test("request() keeps nothing of the bytes that it is given: they may be ov
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   const value = "v".repeat(10_000); // read when there is room for it, if it is read at once
-  const memory = new Uint8Array(20_000);
+  const recall = new Uint8Array(20_000);
   const bytes = (text: string, offset: number) => {
-    const { written } = encoder.encodeInto(text, memory.subarray(offset));
-    return memory.subarray(offset, offset + written);
+    const { written } = encoder.encodeInto(text, recall.subarray(offset));
+    return recall.subarray(offset, offset + written);
   };
   const ask = (luid: string, request: ReplicaRequest) => {
     fixture.replica.request(luid, request);
-    memory.fill(0xee);
+    recall.fill(0xee);
   };
-  const session = { clientId: memory.subarray(0, 16), sequence: 1, answeredUpTo: 0 };
+  const session = { clientId: recall.subarray(0, 16), sequence: 1, answeredUpTo: 0 };
   ask("put", { type: "PutRequest", ...session, key: bytes("key", 16), value: bytes(value, 100) });
   fixture.replica.flush();
   fixture.acknowledge(2);

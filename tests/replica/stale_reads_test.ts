@@ -277,7 +277,7 @@ Deno.test("followers that apply what the leader does are not accused, whatever i
     leader.wait(10);
     exchange(leader, other);
   }
-  const agreed = leader.replica.view().progress?.get(2)?.state.agreesUpTo ?? 0;
+  const agreed = leader.replica.view().progress?.get(2)?.comparison.agreesUpTo ?? 0;
   assert(agreed >= 20, `their states were compared up to entry ${agreed}`);
   assertEquals([...leader.events, ...other.events].filter(({ kind }) => kind === "diverged"), []);
 });

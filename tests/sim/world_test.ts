@@ -129,7 +129,7 @@ Deno.test("World.apply() damages a minority at most", () => {
 Deno.test("World.flipBit() in the middle of a log makes the node ask the others", () => {
   const world = newWorld();
   led(world);
-  world.flipBit(3, (durableBytes) => Math.floor(durableBytes / 2));
+  world.flipBit(3, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes / 2) });
   assertEquals(world.machine(3).state, "down");
   world.machine(3).start();
   assertEquals(world.machine(3).view()?.role, "rejoining");

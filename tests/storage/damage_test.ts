@@ -71,7 +71,7 @@ function checkDamage(disk: SimDisk, says: RegExp, context = ""): { lastIndex: nu
   const { damage } = storage.report;
   assert(damage !== undefined, `${context}: no damage reported`);
   assertMatch(describeDamage(damage), says, context);
-  assertEquals(storage.recovered.memory, "lost", context);
+  assertEquals(storage.recovered.recall, "lost", context);
   storage.close();
   assertEquals(content(disk), before, `${context}: something was changed`);
   const again = open(disk, OPTIONS);
@@ -87,7 +87,7 @@ function checkDamage(disk: SimDisk, says: RegExp, context = ""): { lastIndex: nu
   for (let start = 0; start < 2; start++) {
     const opened = open(disk, OPTIONS);
     assertEquals(
-      [opened.storage.recovered.memory, opened.storage.report.damage],
+      [opened.storage.recovered.recall, opened.storage.report.damage],
       ["whole", undefined],
       context,
     );
@@ -117,7 +117,7 @@ Deno.test("byte sweep: a flip of any byte of any file of a directory is detected
       const { storage, state } = open(disk, OPTIONS);
       const { damage } = storage.report;
       assert(
-        damage !== undefined && storage.recovered.memory === "lost",
+        damage !== undefined && storage.recovered.recall === "lost",
         `${path} byte ${offset} bit ${bit}`,
       );
       assertEquals(damage.path, path);
@@ -200,8 +200,8 @@ Deno.test("a snapshot in the place of a damaged one does not go with it when the
   takeSnapshot(storage, remembered, 2);
   appendAndSync(storage, persist({ currentTerm: 99, votedFor: 0, life: 98 }));
   disk.crash();
-  const { snapshot, memory } = open(disk, OPTIONS).storage.recovered;
-  assertEquals([snapshot.index, memory], [2, "whole"]);
+  const { snapshot, recall } = open(disk, OPTIONS).storage.recovered;
+  assertEquals([snapshot.index, recall], [2, "whole"]);
 });
 
 Deno.test("any segment that is needed and missing is found, and so is its loss", () => {
@@ -324,7 +324,7 @@ Deno.test("empty and cut files are found", () => {
       const { damage, cutBytes } = storage.report;
       // The last batch of the last segment cannot be told from one that was torn.
       if (damage === undefined) assert(last && length > 512 && cutBytes > 0, `${path} cut to ${length}`);
-      else assertEquals([storage.recovered.memory, damage.path], ["lost", path], `${path} cut to ${length}`);
+      else assertEquals([storage.recovered.recall, damage.path], ["lost", path], `${path} cut to ${length}`);
     }
   }
 });
@@ -382,9 +382,9 @@ Deno.test("a crash at any step of leaving damage behind finds the damage again, 
         disk.beforeOperation = undefined;
         disk.crash();
         const { recovered, report } = open(disk, OPTIONS).storage;
-        outcomes.add(`${recovered.memory} ${recovered.hardState.life} ${isSynced}`);
+        outcomes.add(`${recovered.recall} ${recovered.hardState.life} ${isSynced}`);
         // The one thing that must not be: a memory that looks whole and does not say that it rejoins.
-        if (recovered.memory === "whole") {
+        if (recovered.recall === "whole") {
           assertEquals([recovered.hardState, report.damage], [rejoin, undefined]);
           if (isSynced) assertEquals(recovered.entries.at(-1)?.index, lastIndex + 1);
           else assert(recovered.base.index + recovered.entries.length >= lastIndex);

@@ -63,7 +63,7 @@ function refusal(disk: SimDisk, identity = IDENTITY): StorageError {
 Deno.test("DataDirectory.open() makes a directory, and opens it again with what was written", () => {
   const disk = makeDisk();
   const { storage: first } = open(disk);
-  assertEquals([first.report.created, first.recovered.memory], [true, "new"]);
+  assertEquals([first.report.created, first.recovered.recall], [true, "new"]);
   first.append(persist({ currentTerm: 4, votedFor: 2, life: 3 }, entry(1, 4, 10)));
   first.close();
   assertEquals(disk.list("d"), ["lock", FIRST_SEGMENT]);
@@ -75,7 +75,7 @@ Deno.test("DataDirectory.open() makes a directory, and opens it again with what 
     base: { index: 0, term: 0 },
     entries: [entry(1, 4, 10)],
     commitIndex: 0,
-    memory: "whole",
+    recall: "whole",
   });
   assertEquals([second.report.created, second.report.sealed, second.report.segments], [false, true, 1]);
 });
@@ -105,17 +105,17 @@ Deno.test("takeRecovered() hands over the entries, and keeps none of them", () =
 Deno.test("the memory of a directory that promised nothing is new", () => {
   const disk = makeDisk();
   open(disk).storage.close();
-  assertEquals(open(disk).storage.recovered.memory, "new");
+  assertEquals(open(disk).storage.recovered.recall, "new");
 });
 
 Deno.test("a directory that is said to have forgotten something is lost, and an empty one is new all the same", () => {
   const disk = makeDisk();
   const { storage } = open(disk, { isRejoining: true });
-  assertEquals(storage.recovered.memory, "new");
+  assertEquals(storage.recovered.recall, "new");
   appendAndSync(storage, persist({ currentTerm: 4, votedFor: 2 }));
   storage.close();
   const lost = open(disk, { isRejoining: true }).storage;
-  assertEquals([lost.recovered.memory, lost.recovered.hardState.currentTerm], ["lost", 4]);
+  assertEquals([lost.recovered.recall, lost.recovered.hardState.currentTerm], ["lost", 4]);
   assertEquals(lost.report.damage, undefined);
 });
 
@@ -168,17 +168,17 @@ Deno.test("a copy is noticed at every start, until the node has said with which 
   appendAndSync(first, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
   first.close();
   copyDirectory(disk, "d", "copy");
-  assertEquals(open(disk).storage.recovered.memory, "whole", "the original is what it was");
+  assertEquals(open(disk).storage.recovered.recall, "whole", "the original is what it was");
   const copy = open(disk, {}, "copy").storage;
-  assertEquals([copy.recovered.memory, copy.recovered.entries.length], ["copied", 1]);
+  assertEquals([copy.recovered.recall, copy.recovered.entries.length], ["copied", 1]);
   assertMatch(copy.report.copied ?? "", /its lock file is not the one it was made with/);
   copy.close();
   const again = open(disk, {}, "copy").storage;
-  assertEquals(again.recovered.memory, "copied");
+  assertEquals(again.recovered.recall, "copied");
   appendAndSync(again, persist({ currentTerm: 9, votedFor: 0 }));
   disk.crash();
   const after = open(disk, {}, "copy").storage;
-  assertEquals([after.recovered.memory, after.recovered.hardState], ["whole", {
+  assertEquals([after.recovered.recall, after.recovered.hardState], ["whole", {
     currentTerm: 9,
     votedFor: 0,
   }]);
@@ -190,11 +190,11 @@ Deno.test("a copy of an empty directory is none any more when something is in it
   open(disk).storage.close();
   copyDirectory(disk, "d", "e");
   const { storage } = open(disk, {}, "e");
-  assertEquals(storage.recovered.memory, "new");
+  assertEquals(storage.recovered.recall, "new");
   appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
   storage.close();
   const { recovered, report } = open(disk, {}, "e").storage;
-  assertEquals([recovered.memory, recovered.entries.length, report.copied], ["whole", 1, undefined]);
+  assertEquals([recovered.recall, recovered.entries.length, report.copied], ["whole", 1, undefined]);
 });
 
 Deno.test("a directory that has forgotten something takes nothing before a new life has begun", () => {
@@ -209,7 +209,7 @@ Deno.test("a directory that has forgotten something takes nothing before a new l
   appendAndSync(lost, persist({ currentTerm: 9, votedFor: 0, life: 7 }));
   disk.crash();
   const { recovered } = open(disk).storage;
-  assertEquals([recovered.memory, recovered.hardState], ["whole", { currentTerm: 9, votedFor: 0, life: 7 }]);
+  assertEquals([recovered.recall, recovered.hardState], ["whole", { currentTerm: 9, votedFor: 0, life: 7 }]);
 });
 
 Deno.test("files that were changed after the node wrote to them last were copied or put back", () => {
@@ -223,14 +223,14 @@ Deno.test("files that were changed after the node wrote to them last were copied
   first.close();
   nowMs += 86_400_000;
   assertEquals(
-    open(disk).storage.recovered.memory,
+    open(disk).storage.recovered.recall,
     "whole",
     "a long time has passed, and nothing was changed",
   );
   disk.killProcess();
   putBack(disk, "d", old);
   const { recovered, report } = open(disk).storage;
-  assertEquals([recovered.memory, recovered.entries.length], ["copied", 1]);
+  assertEquals([recovered.recall, recovered.entries.length], ["copied", 1]);
   assertMatch(report.copied ?? "", /d\/log-\d+\.pack was changed 86410\.0 s after the node wrote to it last/);
 });
 
@@ -291,7 +291,7 @@ Deno.test("a stop just after a torn tail was cut leaves no files that look as if
   disk.beforeOperation = undefined;
   disk.killProcess();
   const { recovered, report } = open(disk).storage;
-  assertEquals([recovered.memory, recovered.entries.length, report.copied], ["whole", 1, undefined]);
+  assertEquals([recovered.recall, recovered.entries.length, report.copied], ["whole", 1, undefined]);
 });
 
 Deno.test("what was committed is remembered, as far as a batch or a clean stop has said so", () => {
@@ -425,7 +425,7 @@ Deno.test("a crash at any step of making a directory leaves one that can be open
       disk.beforeOperation = undefined;
       disk.crash();
       const { storage } = open(disk);
-      assertEquals([storage.recovered.memory, storage.report.damage], ["new", undefined]);
+      assertEquals([storage.recovered.recall, storage.report.damage], ["new", undefined]);
       appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }));
       disk.crash();
       assertEquals(open(disk).storage.recovered.hardState.currentTerm, 1);

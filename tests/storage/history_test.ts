@@ -86,7 +86,7 @@ function runHistory(seed: number, steps: readonly Step[]): void {
     opened = open(disk, { segmentBytes: 2048 });
     const { recovered, report } = opened.storage;
     assertEquals(report.damage, undefined);
-    assert(recovered.memory !== "lost");
+    assert(recovered.recall !== "lost");
     const candidates = snapshots.flatMap((snapshot) =>
       possible.map((state) => withSnapshot(state, snapshot))
     );

@@ -64,7 +64,7 @@ Deno.test("inspectDirectory() shows a sound directory, and changes nothing", () 
     undefined,
   ]);
   assertEquals(found.superfluous, [`d/${segmentName(99)}.tmp`]);
-  assertEquals([found.memory, found.lastIndex, found.hardState], ["whole", 20, {
+  assertEquals([found.recall, found.lastIndex, found.hardState], ["whole", 20, {
     currentTerm: 20,
     votedFor: 1,
   }]);
@@ -93,7 +93,7 @@ Deno.test("inspectDirectory() shows all damage, not only the first, and what is 
     new Set(found.damage.map(({ path }) => path)),
     new Set([`d/${snapshotName(7)}`, first.path, second.path]),
   );
-  assertEquals(found.memory, "lost");
+  assertEquals(found.recall, "lost");
   assertEquals(
     found.damage[0],
     open(disk, OPTIONS).storage.report.damage,
@@ -119,7 +119,7 @@ Deno.test("inspectDirectory() shows a torn tail as a start would cut it", () => 
   file.truncate(last.bytes - 5);
   file.sync();
   const found = inspectDirectory(disk, "d");
-  assertEquals([found.damage, found.memory, found.tear?.path], [[], "whole", last.path]);
+  assertEquals([found.damage, found.recall, found.tear?.path], [[], "whole", last.path]);
   const torn = [...found.records(last)].at(-1);
   assertEquals([torn?.kind, torn?.offset, torn?.bytes], ["torn", found.tear?.offset, found.tear?.bytes]);
   const { report } = open(disk, OPTIONS).storage;

@@ -209,7 +209,7 @@ Deno.test("a received snapshot replaces the log, or stands before it", () => {
     disk.crash();
     const again = open(disk, OPTIONS);
     assertEquals(describeOpened(again), describe(after(expected, next)));
-    assertEquals([again.storage.recovered.memory, again.storage.report.dropped], ["whole", []]);
+    assertEquals([again.storage.recovered.recall, again.storage.report.dropped], ["whole", []]);
   }
 });
 
@@ -280,7 +280,7 @@ Deno.test("snapshot-log-gap, torn-snapshot: a crash at any step leaves the old s
         disk.crash();
         const again = open(disk, OPTIONS);
         const { recovered, report } = again.storage;
-        assertEquals([report.damage, recovered.memory], [undefined, "whole"]);
+        assertEquals([report.damage, recovered.recall], [undefined, "whole"]);
         assert(recovered.snapshot.index === index || (!isDone && recovered.snapshot.index === 3));
         const isNew = recovered.snapshot.index === index;
         assertEquals(describeOpened(again), describe(isNew ? { ...remembered, log } : remembered));
@@ -363,7 +363,7 @@ Deno.test("disk-full: a received snapshot for whose segment there is no room kee
     disk.capacityBytes = Infinity;
     const again = open(disk, OPTIONS);
     assertEquals(describeOpened(again), describe({ hardState, log: remember(12, 3).log }));
-    assertEquals(again.storage.recovered.memory, "whole");
+    assertEquals(again.storage.recovered.recall, "whole");
   }
 });
 

@@ -198,7 +198,7 @@ Deno.test("torn-tail: the last record of the last segment cut at every byte keep
     const { recovered, report } = cut;
     const kept = size === whole.length ? 7 : 6;
     assertEquals(
-      [recovered.entries.length, recovered.memory, report.damage],
+      [recovered.entries.length, recovered.recall, report.damage],
       [kept, "whole", undefined],
       `${size} B`,
     );

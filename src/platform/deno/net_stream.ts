@@ -33,7 +33,7 @@ export class NetStream implements ByteStream {
     this.proof = proof;
     this.remoteHost = hostOf(socket.remoteAddress);
     this.localHost = hostOf(socket.localAddress);
-    socket.on("data", (bytes: Uint8Array) => this.#take(bytes));
+    socket.on("data", (bytes: Uint8Array) => this.#handle(bytes));
     socket.on("end", () => this.#end());
     socket.on("error", (error) => this.#break(error));
     socket.on("close", () => this.#break(new Error("the connection was closed")));
@@ -66,7 +66,7 @@ export class NetStream implements ByteStream {
 
   // ------------------------------------------------------------------------------------------- within
 
-  #take(bytes: Uint8Array): void {
+  #handle(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     this.#unread.push(bytes);
     if (this.#buffer === undefined) this.#socket.pause();

@@ -123,7 +123,7 @@ export class Process implements Platform {
   // ------------------------------------------------------------------------------ what is done to it
 
   /** An input arrives. It runs now, or as soon as the process can take it. */
-  take(input: () => void): void {
+  handle(input: () => void): void {
     if (!this.#isAlive) return;
     if (this.#isInTurn) return this.soon(input);
     const canRun = this.#parts.queue.nowMs >= this.#blockedUntilMs;
@@ -150,7 +150,7 @@ export class Process implements Platform {
   /** A pause ends. */
   wake(): void {
     this.#blockedUntilMs = this.#parts.queue.nowMs;
-    this.take(() => {});
+    this.handle(() => {});
   }
 
   /** The machine's clock was set when this process showed `beforeMs`. The timers follow the clock. */
@@ -174,7 +174,7 @@ export class Process implements Platform {
     const { clock, queue } = this.#parts;
     const setting = ++timer.settings;
     queue.at(clock.trueMs(timer.dueMs - this.#setBackMs), () => {
-      if (timer.settings === setting && this.#timers.delete(timer)) this.take(timer.run);
+      if (timer.settings === setting && this.#timers.delete(timer)) this.handle(timer.run);
     });
   }
 

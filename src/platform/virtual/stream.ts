@@ -73,7 +73,7 @@ export class Stream implements ByteStream {
     this.way?.carry(ON_THEIR_WAY.copy(bytes));
     this.#isWriting = true;
     this.#writtenBytes += bytes.length;
-    this.process.soon(this.#take);
+    this.process.soon(this.#maybeEndWrite);
   }
 
   close(): void {
@@ -106,11 +106,11 @@ export class Stream implements ByteStream {
   }
 
   /** The connection breaks. */
-  break(reason: string): void {
+  break(reason: Error): void {
     if (!this.#isOpen) return;
     const user = this.#user;
     this.close();
-    user?.ended(new Error(reason));
+    user?.ended(reason);
   }
 
   // ------------------------------------------------------------------------------------------- within
@@ -135,10 +135,10 @@ export class Stream implements ByteStream {
 
   /** The other side has read something, so there may be room for the present write. */
   wasRead(): void {
-    if (this.#isWriting) this.process.take(this.#take);
+    if (this.#isWriting) this.process.handle(this.#maybeEndWrite);
   }
 
-  readonly #take = (): void => {
+  readonly #maybeEndWrite = (): void => {
     if (!this.#isWriting || !this.#isOpen) return;
     const { other } = this;
     if (this.isPaced && other !== undefined && this.#writtenBytes - other.#readBytes > WINDOW_BYTES) return;

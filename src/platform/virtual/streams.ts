@@ -18,6 +18,10 @@ import { Stream } from "./stream.ts";
 const RESEND_AFTER_MS = 200;
 const MAX_RESENDS = 8;
 
+/** Made once: an error with its stack costs as much as ten events. */
+const REFUSED = new Error("Connection refused");
+const RESET = new Error("Connection reset by peer");
+
 export class VirtualPort implements Port {
   readonly process: Process;
   /** Changes each connection before it is handed over. */
@@ -84,11 +88,11 @@ export class Streams {
   readonly connect: Connect = (process, port, { opened, failed }) => {
     let isWanted = true;
     const refuse = () => {
-      if (isWanted) failed(new Error("Connection refused"));
+      if (isWanted) failed(REFUSED);
     };
     const target = this.#ports.get(port);
     if (target === undefined) {
-      this.#queue.after(0, () => process.take(refuse));
+      this.#queue.after(0, () => process.handle(refuse));
       return () => isWanted = false;
     }
     const near = new Stream(process, target.process);
@@ -140,12 +144,12 @@ export class Streams {
   readonly connectClientLoosely: Connect = (process, port, on) => {
     if (this.portAt(port) === undefined) return this.connect(process, port, on);
     const near = new Stream(process, this.portAt(port)?.process);
-    const reset = () => process.take(() => near.break("Connection reset by peer"));
+    const reset = () => process.handle(() => near.break(RESET));
     near.way = {
       carry: (bytes) => this.writeLoosely(near, port, bytes, reset),
       closed: () => {
         const far = near.other;
-        if (far?.isOpen === true) this.#queue.after(0, () => far.process.take(() => far.end()));
+        if (far?.isOpen === true) this.#queue.after(0, () => far.process.handle(() => far.end()));
       },
     };
     process.soon(() => {
@@ -170,7 +174,7 @@ export class Streams {
       this.#sendLoosely(process, to, sent, () => {
         const target = this.portAt(port);
         if (!near.isWanted()) return;
-        if (target !== undefined) target.process.take(() => this.#arriveLoosely(near, target, sent));
+        if (target !== undefined) target.process.handle(() => this.#arriveLoosely(near, target, sent));
         else if (refused !== undefined) this.#network.send(to, process.end, this.#queue.nowMs, refused);
       });
     if (this.watch === undefined) send(bytes);
@@ -187,7 +191,7 @@ export class Streams {
           target.process,
           near.process.end,
           answer,
-          () => near.process.take(() => near.arrive(answer)),
+          () => near.process.handle(() => near.arrive(answer)),
         );
       far.way = { carry, closed: () => {} };
       target.accept(far);
@@ -231,7 +235,7 @@ class Line {
     this.#streams.transmit(this.#from.end, this.#to.end, this.#from.trueMs, () => {
       if (!this.#to.isAlive) return undeliverable();
       this.#early.set(number, deliver);
-      for (let next = this.#take(); next !== undefined; next = this.#take()) this.#to.take(next);
+      for (let next = this.#take(); next !== undefined; next = this.#take()) this.#to.handle(next);
     });
   }
 
@@ -245,7 +249,7 @@ class Line {
 function join(from: Stream, to: Stream, line: Line): void {
   from.other = to;
   from.isPaced = true;
-  const reset = () => from.process.take(() => from.break("Connection reset by peer"));
+  const reset = () => from.process.handle(() => from.break(RESET));
   from.way = {
     carry: (bytes) => line.send(() => to.isOpen ? to.arrive(bytes) : reset(), reset),
     closed: () => line.send(() => to.end()),

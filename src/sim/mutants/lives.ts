@@ -62,7 +62,7 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     summary: "files that were copied or put back are taken for the newest",
     origin: "every store that asks its directory only for a name",
     hooks: () => ({
-      recover: (recovered) => recovered.memory === "copied" ? { ...recovered, memory: "whole" } : recovered,
+      recover: (recovered) => recovered.recall === "copied" ? { ...recovered, recall: "whole" } : recovered,
     }),
     scenario: "backup-put-back",
   },

@@ -87,7 +87,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: "denies-its-loss",
     summary: "a node whose disk was damaged or replaced goes on as if it remembered everything",
     origin: "etcd: a member with an empty directory must be replaced, not restarted",
-    hooks: () => ({ recover: (recovered) => ({ ...recovered, memory: "whole" }) }),
+    hooks: () => ({ recover: (recovered) => ({ ...recovered, recall: "whole" }) }),
     settings: { faults: { wipe: 10, bitFlip: 10 } },
   },
 ];

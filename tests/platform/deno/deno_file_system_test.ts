@@ -122,7 +122,7 @@ test("a flip in a real file is found and changes nothing", (temp) => {
   Deno.writeFileSync(logPath, bytes);
   const { storage: damaged } = open(path);
   assertEquals([damaged.report.damage?.path, damaged.report.damage?.index], [logPath, 1]);
-  assertEquals(damaged.recovered.memory, "lost");
+  assertEquals(damaged.recovered.recall, "lost");
   damaged.close();
   assertEquals(Deno.readFileSync(logPath), bytes);
 });
@@ -135,16 +135,16 @@ test("a copy of a directory is noticed, and one that was renamed is none", (temp
   Deno.mkdirSync(`${temp}/copy`, { mode: 0o700 });
   for (const name of fileSystem.list(path)) Deno.copyFileSync(`${path}/${name}`, `${temp}/copy/${name}`);
   const copy = open(`${temp}/copy`).storage;
-  assertEquals(copy.recovered.memory, "copied");
+  assertEquals(copy.recovered.recall, "copied");
   copy.close();
   Deno.renameSync(path, `${temp}/moved`);
   const moved = open(`${temp}/moved`).storage;
-  assertEquals(moved.recovered.memory, "whole");
+  assertEquals(moved.recovered.recall, "whole");
   moved.close();
   // Restored in place of the removed one: the file system may well give the same inodes out again.
   Deno.removeSync(`${temp}/moved`, { recursive: true });
   Deno.renameSync(`${temp}/copy`, `${temp}/moved`);
-  assertEquals(open(`${temp}/moved`).storage.recovered.memory, "copied");
+  assertEquals(open(`${temp}/moved`).storage.recovered.recall, "copied");
 }, lackingPosix);
 
 test(

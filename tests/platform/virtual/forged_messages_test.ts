@@ -54,10 +54,10 @@ function heard(hasTls: boolean): string[] {
     receive: ({ luid }) => void taken.push(luid),
     receiveStranger: () => {},
   });
-  node.take(() => listener.listenAt(streams.open(node, PORT)));
+  node.handle(() => listener.listenAt(streams.open(node, PORT)));
   for (const [at, [name, proof]] of Object.entries(SENDERS).entries()) {
     const sender = processOf(at + 2, name, proof);
-    sender.take(() => {
+    sender.handle(() => {
       sender.connect("", PORT, {
         failed: () => {},
         opened(stream) {
