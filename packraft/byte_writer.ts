@@ -68,6 +68,11 @@ export class ByteWriter {
     return this.#length;
   }
 
+  /** How many bytes its present buffer has. */
+  get capacity(): number {
+    return this.#buffer.length;
+  }
+
   /** Forgets what was written and keeps the memory. */
   reset(): void {
     this.#length = 0;

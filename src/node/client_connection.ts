@@ -3,12 +3,13 @@
  * down itself and not the node: the node reads no more of its requests while too many answers wait.
  *
  * Answers gather in one buffer and leave with one write. While that write is under way, the next answers gather in a
- * second buffer. A connection needs no more than these two.
+ * second buffer. A connection needs no more than these two, and none while it is idle.
  *
  * @module
  */
-import { appendPacket, ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
+import { appendPacket, type ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
 import type { Identity } from "../access/mod.ts";
+import { type AnswerBuffers, free } from "./answer_buffers.ts";
 import type { ByteRoom } from "./byte_room.ts";
 import type { Limits } from "../config/limits.ts";
 import type { NewsStream } from "../replica/mod.ts";
@@ -27,9 +28,6 @@ const WRITE_BYTES = 256 * 1024;
 const PAUSE_BYTES = 64 * 1024;
 /** A buffer grows by doubling, and those that it has outgrown stay until garbage is collected. */
 export const MEMORY_PER_BYTE = 2;
-const FIRST_BUFFER_BYTES = 4 * 1024;
-/** A buffer that has grown larger than this is freed after use. */
-const KEPT_BUFFER_BYTES = 64 * 1024;
 
 /** What the connections of a node share for writing. */
 export interface SharedWriting {
@@ -37,6 +35,7 @@ export interface SharedWriting {
   readonly budget: TurnBudget;
   /** Counts the memory of answers that exist and that clients have not taken. */
   readonly unread: ByteRoom;
+  readonly buffers: AnswerBuffers;
   /** Long answers take about a kibibyte each before any of them is made. */
   readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
   /** Is told who is in the middle of a long answer. */
@@ -53,9 +52,9 @@ interface LongAnswer {
 
 export class ClientConnection extends TrackedConnection<ByteStream> {
   /** The answers that wait for the next write. */
-  #filling = new ByteWriter(FIRST_BUFFER_BYTES);
-  /** The present write; empty if there is none. */
-  #leaving = new ByteWriter(FIRST_BUFFER_BYTES);
+  #filling: ByteWriter | undefined;
+  /** The present write. */
+  #leaving: ByteWriter | undefined;
   readonly #longAnswers: LongAnswer[] = [];
   readonly #subscriptions: Subscriptions;
   readonly #shared: SharedWriting;
@@ -120,7 +119,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (this.#isGone) return false;
     if (Array.isArray(responses)) {
       for (const message of responses) {
-        appendPacket(this.#filling, { family: "response", envelope: { transactionId }, message });
+        appendPacket(this.#buffer(), { family: "response", envelope: { transactionId }, message });
       }
       this.#filled++;
       this.#countUnread();
@@ -132,7 +131,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   /** The size of the answers that wait for the next write. */
   get owedBytes(): number {
-    return this.#filling.length;
+    return this.#filling?.length ?? 0;
   }
 
   /** The number of subscriptions. */
@@ -159,7 +158,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   /** Ends the news for a request. What the client still gets needs a `write`. */
   tellNoMore(transactionId: string): void {
-    if (this.#subscriptions.end(transactionId, this.#filling)) this.#filled++;
+    if (this.#subscriptions.end(transactionId, () => this.#buffer())) this.#filled++;
   }
 
   /** Ends all subscriptions, because the client sends nothing more and could not end them itself. */
@@ -167,6 +166,11 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     const all = this.#subscriptions.transactionIds();
     for (const transactionId of all) this.tellNoMore(transactionId);
     if (all.length > 0 && this.#isToWrite()) this.write();
+  }
+
+  /** The buffer for the next answer. */
+  #buffer(): ByteWriter {
+    return this.#filling ??= this.#shared.buffers.take();
   }
 
   #isToWrite(): boolean {
@@ -208,7 +212,9 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     for (const { responses } of this.#longAnswers.splice(0)) responses.return?.();
     this.#shared.readers?.delete(this);
     this.#subscriptions.close();
-    for (const writer of [this.#filling, this.#leaving]) empty(writer);
+    // Not for others to use: the system may still read from the present write.
+    for (const writer of [this.#filling, this.#leaving]) if (writer !== undefined) free(writer);
+    this.#filling = this.#leaving = undefined;
     for (const waiting of [this.#onRoom, this.#onAnswered, this.#onDrained]) wake(waiting);
   }
 
@@ -219,12 +225,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   #hasRoom(): boolean {
     const { requestsInFlight, longAnswers } = this.#shared.limits;
     return this.#inFlight < requestsInFlight && this.#longAnswers.length < longAnswers &&
-      this.#filling.length < MAX_OWED_BYTES &&
+      this.owedBytes < MAX_OWED_BYTES &&
       (this.#inFlight <= this.#longAnswers.length + this.#subscriptions.size || this.#shared.unread.hasRoom);
   }
 
   #countUnread(): void {
-    const bytes = this.#isGone ? 0 : MEMORY_PER_BYTE * (this.#filling.length + this.#leaving.length);
+    const bytes = this.#isGone ? 0 : memoryOf(this.#filling) + memoryOf(this.#leaving);
     const more = bytes - this.#unreadBytes;
     this.#unreadBytes = bytes;
     this.#shared.unread.change(more);
@@ -232,27 +238,34 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   /** Writes the answers, and continues with those that come meanwhile. */
   write(): void {
-    if (this.#isGone || this.#leaving.length > 0) return;
+    if (this.#isGone || this.#leaving !== undefined) return;
     if (!this.#fillMore()) return this.#waitForRoom();
     if (this.#isGone) return;
-    if (this.#filling.length === 0) return this.#rest();
-    [this.#leaving, this.#filling] = [this.#filling, this.#leaving];
+    const leaving = this.#filling;
+    this.#filling = undefined;
+    if (leaving === undefined || leaving.length === 0) return this.#rest(leaving);
+    this.#leaving = leaving;
     this.#countAnswers();
     this.offered();
-    this.stream.write(this.#leaving.view());
+    this.stream.write(leaving.view());
   }
 
   /** The client has taken a part of the present write. */
   taken(bytesLeft: number): void {
     this.tookSome();
     if (bytesLeft > 0) return;
-    empty(this.#leaving);
+    if (this.#leaving !== undefined) this.#shared.buffers.giveBack(this.#leaving);
+    this.#leaving = undefined;
     this.#countUnread();
     this.write();
   }
 
   /** All answers have been written. */
-  #rest(): void {
+  #rest(unused: ByteWriter | undefined): void {
+    if (unused !== undefined) {
+      this.#shared.buffers.giveBack(unused);
+      this.#countUnread();
+    }
     this.#countAnswers(); // the end of a long one, which has no bytes of its own
     this.#isWriting = false;
     this.tookAll();
@@ -268,18 +281,19 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (this.#longAnswers.length === 0 && !this.#subscriptions.hasNews) return true;
     const { budget, unread } = this.#shared;
     // Checked only here: of all connections that waited for this room, the first may have taken it.
-    if (!budget.hasRoom || !unread.hasRoom) return this.#filling.length > 0;
-    const before = this.#filling.length;
+    if (!budget.hasRoom || !unread.hasRoom) return this.owedBytes > 0;
+    const before = this.owedBytes;
     this.#shared.watch.during(this.luid, "a piece of a long answer", () => this.#makePieces());
-    budget.spend(this.#filling.length - before);
+    budget.spend(this.owedBytes - before);
     this.#countUnread();
     return true;
   }
 
   #makePieces(): void {
-    this.#filled += this.#subscriptions.fill(this.#filling, WRITE_BYTES);
+    const buffer = this.#buffer();
+    this.#filled += this.#subscriptions.fill(buffer, WRITE_BYTES);
     for (const { transactionId, responses } of [...this.#longAnswers]) {
-      while (this.#filling.length < WRITE_BYTES) {
+      while (buffer.length < WRITE_BYTES) {
         const { done, value } = responses.next();
         if (done === true) {
           this.#longAnswers.shift();
@@ -287,7 +301,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
           this.#filled++;
           break;
         }
-        appendPacket(this.#filling, { family: "response", envelope: { transactionId }, message: value });
+        appendPacket(buffer, { family: "response", envelope: { transactionId }, message: value });
         if ("more" in value && value.more) this.#shared.readers?.add(this);
         if (isPause(value)) return this.#shared.budget.spend(PAUSE_BYTES);
       }
@@ -318,13 +332,12 @@ function isPause(response: ClientResponse): boolean {
   return response.type === "DataResponse" && response.more && response.pairs.length === 0;
 }
 
+/** The memory that a buffer of answers stands for. */
+function memoryOf(writer: ByteWriter | undefined): number {
+  return writer === undefined ? 0 : Math.max(writer.capacity, MEMORY_PER_BYTE * writer.length);
+}
+
 function wake(waiting: (() => void)[]): void {
   if (waiting.length === 0) return;
   for (const run of waiting.splice(0)) run();
-}
-
-function empty(writer: ByteWriter): void {
-  // Freed at once: if the garbage collector frees a buffer late, the process keeps its memory.
-  if (writer.length > KEPT_BUFFER_BYTES) writer.take().buffer.transfer(0);
-  else writer.reset();
 }

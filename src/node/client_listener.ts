@@ -8,8 +8,6 @@ import {
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
-  type Packet,
-  PacketReader,
   type PackraftError,
   pairBytesOf,
 } from "../../packraft/mod.ts";
@@ -18,16 +16,18 @@ import type { Limits } from "../config/limits.ts";
 import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
+import { AnswerBuffers } from "./answer_buffers.ts";
 import { ByteRoom } from "./byte_room.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
 import { badRequest, clusterRefusalOf, encryptionRefusalOf, notAllowed, notNow } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
+import { Conversation } from "./conversation.ts";
 import type { TroubleLog } from "./trouble_log.ts";
 import { LongReaders, type LongReadersOptions } from "./long_readers.ts";
 import { luidOf, type LuidSource } from "./luids.ts";
 import type { MemoryShares } from "./memory_shares.ts";
-import { PacketIntake, type PacketUser, READ_BYTES_PER_TURN, SharedReading } from "./packet_intake.ts";
-import type { ByteStream, Port, StreamUser, Timers } from "./platform.ts";
+import { READ_BYTES_PER_TURN, SharedReading } from "./packet_intake.ts";
+import type { ByteStream, Port, Timers } from "./platform.ts";
 import { clientNameIn, type Trust } from "./proofs.ts";
 import { TurnBudget } from "./turn_budget.ts";
 
@@ -112,6 +112,8 @@ export class ClientListener {
   readonly #writing: SharedWriting;
   readonly #reading: SharedReading;
   readonly #shortAnswers: TurnBudget;
+  /** The size of the last answer to a read. The next ones are likely to be as long. */
+  #lastReadBytes = 0;
   /** The connections with answers of this turn that have not been written. */
   #toWrite: ClientConnection[] = [];
   readonly #forgetAccess: () => void;
@@ -133,7 +135,7 @@ export class ClientListener {
         client.close();
       },
     });
-    this.#writing = { budget, unread, limits, watch, readers };
+    this.#writing = { budget, unread, buffers: new AnswerBuffers(), limits, watch, readers };
     this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, timers));
     this.#shortAnswers = new TurnBudget(SHORT_ANSWER_BYTES_PER_TURN, timers);
     this.#table = new ConnectionTable({
@@ -187,7 +189,8 @@ export class ClientListener {
     const { client, transactionId, bytes, isAnswered } = asker;
     if (isAnswered) return;
     asker.isAnswered = true;
-    this.#answer(client, transactionId, responses);
+    const answerBytes = this.#answer(client, transactionId, responses);
+    if (asker.answerBytes > 0) this.#lastReadBytes = answerBytes;
     this.#writing.unread.change(-asker.answerBytes);
     this.#pending.change(-bytes);
   }
@@ -229,10 +232,13 @@ export class ClientListener {
     for (const client of clients) client.write();
   }
 
-  #answer(client: ClientConnection, transactionId: string, responses: Iterable<ClientResponse>): void {
+  /** Returns how many bytes of the answer were made now. */
+  #answer(client: ClientConnection, transactionId: string, responses: Iterable<ClientResponse>): number {
     const bytesBefore = client.owedBytes;
     if (client.answer(transactionId, responses)) this.#writeSoon(client);
-    this.#shortAnswers.spend(client.owedBytes - bytesBefore);
+    const bytes = client.owedBytes - bytesBefore;
+    this.#shortAnswers.spend(bytes);
+    return bytes;
   }
 
   #writeSoon(client: ClientConnection): void {
@@ -315,11 +321,20 @@ export class ClientListener {
     }
     if (message.type === "UnsubscribeRequest") client.tellNoMore(message.subscription);
     const asker = new ClientAsker(client, transactionId, bytes, number);
-    if (message.type === "GetRequest" || message.type === "QueryRequest") asker.answerBytes = ANSWER_BYTES;
+    if (message.type === "GetRequest" || message.type === "QueryRequest") this.#expectRead(asker);
     this.#pending.change(bytes);
     this.#writing.unread.change(asker.answerBytes);
     this.#options.request(asker, message);
     return this.#pending.hasRoom && client.hasRoomForMore;
+  }
+
+  /**
+   * Sets room aside for the answer to a read, and lets a turn read no more of them than one can answer. Thousands that
+   * wait for their turn outlive the young garbage, and each collection then stops the node for ten milliseconds.
+   */
+  #expectRead(asker: ClientAsker): void {
+    asker.answerBytes = ANSWER_BYTES;
+    this.#reading.budget.spend(this.#lastReadBytes * READ_BYTES_PER_TURN / SHORT_ANSWER_BYTES_PER_TURN);
   }
 
   /** Notes which cluster the client means, and who it is. */
@@ -356,75 +371,6 @@ export class ClientListener {
     if (error.code === "badMagic") return;
     client.expectAnswer();
     this.#answer(client, "", [badRequest(error)]);
-  }
-}
-
-interface ConversationUser {
-  /** Takes a request. Returns whether the next one may follow at once. */
-  handle(request: ClientRequest, transactionId: string): boolean;
-  whenRoom(run: () => void): void;
-  refuse(error: PackraftError): void;
-  ended(): void;
-}
-
-/** Reads the requests of one client while there is room for answers. Ends when the client has all its answers. */
-class Conversation implements StreamUser, PacketUser {
-  readonly #client: ClientConnection;
-  readonly #intake: PacketIntake;
-  readonly #user: ConversationUser;
-
-  constructor(
-    client: ClientConnection,
-    reading: SharedReading,
-    maxFrameBytes: number,
-    user: ConversationUser,
-  ) {
-    this.#client = client;
-    this.#user = user;
-    // The replica copies what it keeps of a request. So the next read may overwrite the request.
-    const reader = new PacketReader({ families: ["request"], maxFrameBytes });
-    this.#intake = new PacketIntake(client.stream, reader, this, reading);
-  }
-
-  begin(): void {
-    this.#client.stream.begin(this);
-    this.#client.onClose = () => {
-      this.#intake.close();
-      this.#user.ended();
-    };
-    this.#intake.readOn();
-  }
-
-  came(byteCount: number | null): void {
-    this.#intake.came(byteCount);
-  }
-
-  taken(bytesLeft: number): void {
-    this.#client.taken(bytesLeft);
-  }
-
-  ended(): void {
-    this.#client.close();
-  }
-
-  handle({ family, envelope, message }: Packet): boolean {
-    if (family !== "request") return true; // the reader accepts no other
-    if (this.#user.handle(message, envelope.transactionId)) return true;
-    this.#user.whenRoom(this.#intake.resume);
-    return false;
-  }
-
-  heard(isWhole: boolean, pendingBytes: number): void {
-    this.#client.heard(isWhole, pendingBytes);
-  }
-
-  finished(error: PackraftError | undefined): void {
-    const close = () => this.#client.close();
-    this.#client.endSubscriptions();
-    // A client that sends one request may close its sending side before the answer comes.
-    if (error === undefined) return this.#client.whenAnswered(close);
-    this.#user.refuse(error);
-    this.#client.whenDrained(close);
   }
 }
 

@@ -3,7 +3,7 @@
  * stops only itself: clients that never read their answers do not stop writes, and no client can keep out the messages
  * of peers.
  *
- * The memory of the connections themselves is limited by their number: each takes about 24 KiB, and a kibibyte for each
+ * The memory of the connections themselves is limited by their number: each takes about 20 KiB, and a kibibyte for each
  * long answer that waits for room.
  *
  * @module

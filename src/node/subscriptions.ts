@@ -55,11 +55,15 @@ export class Subscriptions {
   }
 
   /** Ends a subscription and writes its last message into the writer. Returns whether it existed. */
-  end(transactionId: string, writer: ByteWriter): boolean {
+  end(transactionId: string, writer: () => ByteWriter): boolean {
     const subscribed = this.#all.get(transactionId);
     if (subscribed === undefined) return false;
     this.#forget(subscribed);
-    appendPacket(writer, { family: "response", envelope: { transactionId }, message: subscribed.news.end() });
+    appendPacket(writer(), {
+      family: "response",
+      envelope: { transactionId },
+      message: subscribed.news.end(),
+    });
     return true;
   }
 

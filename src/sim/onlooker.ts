@@ -6,6 +6,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../config/mod.ts";
+import { AnswerBuffers } from "../node/answer_buffers.ts";
 import { ByteRoom } from "../node/byte_room.ts";
 import { ClientConnection } from "../node/client_connection.ts";
 import { ClientAsker } from "../node/client_listener.ts";
@@ -30,6 +31,7 @@ export const ONLOOKER = new ClientAsker(
   new ClientConnection("", NO_STREAM, NO_TIMERS, {
     budget: new TurnBudget(0, NO_TIMERS),
     unread: new ByteRoom(0, NO_TIMERS),
+    buffers: new AnswerBuffers(),
     limits: DEFAULT_LIMITS,
     watch: { during: (_who, _what, step) => step() },
   }),

@@ -2,6 +2,7 @@ import { assertEquals } from "@std/assert";
 import { ByteWriter, type ClientResponse, PacketReader, STORE_QUESTIONS } from "../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
+import { AnswerBuffers } from "../../src/node/answer_buffers.ts";
 import { ByteRoom } from "../../src/node/byte_room.ts";
 import { ClientConnection, type SharedWriting } from "../../src/node/client_connection.ts";
 import { TurnBudget } from "../../src/node/turn_budget.ts";
@@ -28,12 +29,13 @@ function connectionOn(
   {
     budget = new TurnBudget(Infinity, PLATFORM),
     unread = new ByteRoom(Infinity, PLATFORM),
+    buffers = new AnswerBuffers(),
     watch = UNWATCHED,
   }: Partial<
     SharedWriting
   > = {},
 ): ClientConnection {
-  return clientOn(pair.near, { budget, unread, limits: DEFAULT_LIMITS, watch });
+  return clientOn(pair.near, { budget, unread, buffers, limits: DEFAULT_LIMITS, watch });
 }
 
 /** As the listener does it: what is answered in one turn leaves after it. */
@@ -303,3 +305,33 @@ testOnLoopback(
     client.close();
   },
 );
+
+testOnLoopback(
+  "ClientConnection keeps no buffer when its answers have left, and the next one uses it",
+  async () => {
+    using pair = await SocketPair.open();
+    const shared = { buffers: new AnswerBuffers(), unread: new ByteRoom(Infinity, PLATFORM) };
+    const client = connectionOn(pair, shared);
+    for (let i = 0; i < 1_000; i++) {
+      client.expectAnswer();
+      answer(client, `${i}`, [pong(1)]);
+    }
+    const { owedBytes } = client;
+    assertEquals(shared.unread.bytes >= owedBytes, true);
+    await told((done) => client.whenAnswered(done));
+    assertEquals([shared.unread.bytes, shared.buffers.take().capacity >= owedBytes], [0, true]);
+    client.close();
+  },
+);
+
+Deno.test("AnswerBuffers keeps 4 MiB of free buffers at most, and no very long one", () => {
+  const buffers = new AnswerBuffers();
+  const writers = [2_000_000, ...new Array(100).fill(100_000)].map((bytes) => {
+    const writer = buffers.take();
+    writer.zeros(bytes);
+    return writer;
+  });
+  for (const writer of writers) buffers.giveBack(writer);
+  const kept = writers.map(() => buffers.take().capacity).filter((bytes) => bytes > 0);
+  assertEquals([kept.length, Math.max(...kept) < 200_000], [40, true]);
+});

@@ -5,6 +5,7 @@
 import { assertEquals } from "@std/assert";
 import { type ClientResponse, MAX_VALUE_BYTES, PacketReader } from "../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { AnswerBuffers } from "../../src/node/answer_buffers.ts";
 import { ByteRoom } from "../../src/node/byte_room.ts";
 import { TurnBudget } from "../../src/node/turn_budget.ts";
 import { clientOn } from "./client_on.ts";
@@ -70,6 +71,7 @@ for (const limit of LIMITS_BYTES) {
         using pair = await SocketPair.open();
         const client = clientOn(pair.near, {
           budget: new TurnBudget(512 * 1024, PLATFORM),
+          buffers: new AnswerBuffers(),
           unread: new ByteRoom(1024 * 1024, PLATFORM),
           limits: DEFAULT_LIMITS,
           watch: { during: (_who, _what, step) => step() },

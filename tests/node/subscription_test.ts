@@ -110,7 +110,7 @@ Deno.test("whoever subscribes is answered at once, then when something happens, 
   assertEquals(told(subscriptions), ["a"]);
 
   const writer = new ByteWriter();
-  assertEquals([subscriptions.end("a", writer), subscriptions.end("a", writer)], [true, false]);
+  assertEquals([subscriptions.end("a", () => writer), subscriptions.end("a", () => writer)], [true, false]);
   assertEquals(toldIn(writer.finish()), ["a over"]);
   subscriptions.close();
   assertEquals([subscriptions.size, world.alarmCount], [0, 0]);
