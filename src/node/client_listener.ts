@@ -61,6 +61,8 @@ export interface ClientListenerOptions {
   /** Called when the system has no descriptor for another connection. */
   readonly onShortage: () => void;
   readonly timers: Timers;
+  /** For the budgets, which have to see time pass within a turn; by default `timers`. */
+  readonly budgetTimers?: Timers;
   readonly shares: MemoryShares;
   readonly limits: Limits;
   readonly machine: LongReadersOptions<unknown>["machine"];
@@ -120,12 +122,12 @@ export class ClientListener {
   #port: Port | undefined;
 
   constructor(options: ClientListenerOptions) {
-    const { timers, watch, limits, shares: memory } = options;
+    const { timers, budgetTimers = timers, watch, limits, shares: memory } = options;
     this.#options = options;
     // When requests arrive faster than the disks can store them, they wait at the clients.
     this.#pending = new ByteRoom(memory.requestBytes, timers);
     const unread = new ByteRoom(memory.answerBytes, timers);
-    const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, timers, LONG_ANSWER_PAUSE_MS);
+    const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
     const readers = new LongReaders<ClientConnection>({
       machine: options.machine,
       shareBytes: memory.answerBytes,
@@ -136,8 +138,8 @@ export class ClientListener {
       },
     });
     this.#writing = { budget, unread, buffers: new AnswerBuffers(), limits, watch, readers };
-    this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, timers));
-    this.#shortAnswers = new TurnBudget(SHORT_ANSWER_BYTES_PER_TURN, timers);
+    this.#reading = new SharedReading(new TurnBudget(READ_BYTES_PER_TURN, budgetTimers));
+    this.#shortAnswers = new TurnBudget(SHORT_ANSWER_BYTES_PER_TURN, budgetTimers);
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "client_connections"),
       maxIncompleteBytes: memory.clientFrameBytes,

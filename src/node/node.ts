@@ -34,6 +34,7 @@ import { peerProblemOf } from "./proofs.ts";
 import { recoverySentences } from "./recovery_sentences.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
 import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./replica_options.ts";
+import { TurnClock } from "./turn_clock.ts";
 import { TurnLoop } from "./turn_loop.ts";
 import { TurnWatch } from "./turn_watch.ts";
 
@@ -54,6 +55,7 @@ export class Node {
   readonly #luids = new LuidSource();
   /** The frame that was made last. Its link copies it. */
   readonly #frame = new ByteWriter();
+  readonly #clock: TurnClock;
   readonly #loop: TurnLoop;
   readonly #ending: NodeEnding;
   readonly #directory: DataDirectory;
@@ -85,12 +87,14 @@ export class Node {
       clientMsgs,
       isPolite: options.isPolite ?? config.isPolite,
     });
-    this.#sightings = new Sightings(platform, paces);
+    const clock = this.#clock = new TurnClock(platform);
+    this.#sightings = new Sightings({ now: () => clock.now(), wallNow: () => platform.wallNow() }, paces);
     this.#log = this.#narrator.tell;
     const now = () => platform.now();
     const trouble = this.#trouble = new TroubleLog(this.#log, now);
     const watch = this.#watch = new TurnWatch(trouble, now);
     this.#loop = new TurnLoop({
+      clock,
       platform,
       luids: this.#luids,
       watch,
@@ -126,7 +130,8 @@ export class Node {
     const shared = {
       luids: this.#luids,
       trouble,
-      timers: platform,
+      timers: clock,
+      budgetTimers: platform,
       onShortage,
       shares: memorySharesOf(config.limits.memoryBytes, parts.machineBytes ?? 0),
       limits: config.limits,
@@ -324,7 +329,11 @@ export class Node {
   #makeLinks(trouble: TroubleLog): PeerLinks {
     const { config } = this.#options;
     return new PeerLinks({
-      platform: this.#platform,
+      platform: {
+        now: () => this.#clock.now(),
+        after: (delayMs, run) => this.#platform.after(delayMs, run),
+        connect: (host, port, on) => this.#platform.connect(host, port, on),
+      },
       lingerMs: config.lingerMs,
       stallMs: STALL_MS,
       maxQueuedBytes: MAX_QUEUED_BYTES_PER_PEER,

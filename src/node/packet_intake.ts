@@ -41,6 +41,9 @@ const PUT_BYTES = 128;
 const PROMPT_PACKETS = 2;
 const PROMPT_READ_BYTES = 4 * 1024;
 
+/** A shorter read has few packets, and counts by its bytes alone: to look at the clock would cost more than it tells. */
+const TIMED_READ_BYTES = 512;
+
 /** What the connections of a listener share for reading. */
 export class SharedReading {
   /** Limits how much is read in one turn of the event loop. The rest waits for the next turn. */
@@ -122,7 +125,9 @@ export class PacketIntake {
 
   /** Continues after the user had asked for a break. */
   readonly resume = (): void => {
-    if (!this.#isClosed) this.#shared.budget.during(this.#handleRead);
+    if (this.#isClosed) return;
+    if (this.#cameBytes < TIMED_READ_BYTES) this.#handleRead();
+    else this.#shared.budget.during(this.#handleRead);
   };
 
   readonly #handleRead = (): void => {

@@ -28,7 +28,7 @@ import type { TroubleLog } from "./trouble_log.ts";
 import type { LuidSource } from "./luids.ts";
 import type { MemoryShares } from "./memory_shares.ts";
 import { LargeBuffers } from "./large_buffers.ts";
-import { PacketIntake, type PacketUser, READ_BYTES_PER_TURN, SharedReading } from "./packet_intake.ts";
+import { PacketIntake, type PacketUser, SharedReading } from "./packet_intake.ts";
 import type { ByteStream, Port, StreamUser, Timers } from "./platform.ts";
 import { peerProblemOf, type Trust } from "./proofs.ts";
 import { TrackedConnection } from "./tracked_connection.ts";
@@ -43,6 +43,7 @@ const IGNORED_BYTES = 4 * 1024;
  * in two reads has to be put together, which costs two copies.
  */
 const BATCH_READ_BYTES = 512 * 1024;
+const READ_BYTES_PER_TURN = 4 * 1024 * 1024;
 const MAX_BATCH_READERS = 16;
 const LARGE_READ_BYTES = 2 * 1024 * 1024;
 const MAX_LARGE_READERS = 4;
@@ -58,6 +59,8 @@ export interface PeerListenerOptions {
   /** Called when the system has no descriptor for another connection. */
   readonly onShortage: () => void;
   readonly timers: Timers;
+  /** For the budgets, which have to see time pass within a turn; by default `timers`. */
+  readonly budgetTimers?: Timers;
   readonly shares: MemoryShares;
   readonly limits: Limits;
   readonly receive: (envelope: PeerEnvelope, message: PeerMessage) => void;
@@ -72,10 +75,10 @@ export class PeerListener {
   #port: Port | undefined;
 
   constructor(options: PeerListenerOptions) {
-    const { timers, trouble } = options;
+    const { timers, budgetTimers = timers, trouble } = options;
     this.#options = options;
     this.#reading = new SharedReading(
-      new TurnBudget(READ_BYTES_PER_TURN, timers),
+      new TurnBudget(READ_BYTES_PER_TURN, budgetTimers),
       new LargeBuffers(LARGE_READ_BYTES, MAX_LARGE_READERS),
       new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS),
     );

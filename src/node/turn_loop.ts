@@ -8,6 +8,7 @@ import type { Replica } from "../replica/mod.ts";
 import { Alarm } from "./alarm.ts";
 import { luidOf, type LuidSource } from "./luids.ts";
 import type { Platform } from "./platform.ts";
+import type { TurnClock } from "./turn_clock.ts";
 import type { TurnWatch } from "./turn_watch.ts";
 
 export type LoopedReplica = Pick<
@@ -17,6 +18,7 @@ export type LoopedReplica = Pick<
 
 export interface TurnLoopOptions {
   readonly platform: Pick<Platform, "now" | "steadyNow" | "wallNow" | "after" | "soon">;
+  readonly clock: Pick<TurnClock, "exactNow">;
   readonly luids: LuidSource;
   readonly watch: TurnWatch;
   /** Called when the node cannot go on, for example because it no longer knows what its disk holds. */
@@ -85,10 +87,10 @@ export class TurnLoop {
   }
 
   #beginTurn(what: string, replica: LoopedReplica): void {
-    const { platform, luids, watch } = this.#options;
+    const { platform, clock, luids, watch } = this.#options;
     this.#turnNumber = luids.nextNumber("turn");
     this.#isFlushDue = true;
-    const nowMs = platform.now();
+    const nowMs = clock.exactNow();
     this.wallMs = platform.wallNow();
     watch.begin(what, nowMs);
     replica.advance(nowMs, platform.steadyNow(), this.wallMs);
