@@ -176,7 +176,7 @@ export class Connection implements StreamEvents {
       onPage,
     });
     this.#scheduleWrite();
-    if (nowMs + limitMs + MIN_SWEEP_MS < this.#sweepMs) this.#scheduleSweep(nowMs + limitMs, nowMs);
+    if (nowMs + limitMs + MIN_SWEEP_MS < this.#sweepMs) this.#scheduleSweep(nowMs + limitMs);
     return transactionId;
   }
 
@@ -325,7 +325,8 @@ export class Connection implements StreamEvents {
     waiting.settle({ kind: "answered", responses });
   }
 
-  #scheduleSweep(dueMs: number, nowMs: number): void {
+  #scheduleSweep(dueMs: number): void {
+    const nowMs = this.#platform.now(); // not the time of the turn: the program may have computed for long since
     const connectedByMs = this.#stream === undefined ? this.#startMs + this.#stallMs : Infinity;
     const leftMs = Math.ceil(Math.min(dueMs, connectedByMs) - nowMs);
     const delayMs = Math.max(MIN_SWEEP_MS, Math.min(leftMs, MAX_SWEEP_MS));
@@ -340,11 +341,14 @@ export class Connection implements StreamEvents {
     this.#sweepMs = Infinity;
     if (this.#waiting.size === 0) return;
     const all = this.#waiting.all();
-    this.#scheduleSweep(all.reduce((dueMs, { expiresMs }) => Math.min(dueMs, expiresMs), Infinity), nowMs);
+    const isForNews = all.every(({ limitMs }) => limitMs === NEWS_SILENCE_MS);
+    const probeMs = isForNews ? this.#heardMs + NEWS_PROBE_MS : Infinity;
+    const isProbeDue = probeMs <= nowMs;
+    this.#scheduleSweep(
+      all.reduce((dueMs, { expiresMs }) => Math.min(dueMs, expiresMs), isProbeDue ? Infinity : probeMs),
+    );
     // If the node does not answer this, the connection has failed, and another one brings the news.
-    if (nowMs - this.#heardMs >= NEWS_PROBE_MS && all.every(({ limitMs }) => limitMs === NEWS_SILENCE_MS)) {
-      this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => {});
-    }
+    if (isProbeDue) this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => {});
   };
 
   #sweep(nowMs: number): void {
@@ -357,10 +361,11 @@ export class Connection implements StreamEvents {
       // A node that is silent while an answer is due counts as stalled, so the other requests do not wait as long
       // again. But a request with a longer limit may use it.
       const patienceMs = Math.max(this.#stallMs, waiting.limitMs);
-      if (nowMs - Math.max(this.#heardMs, waiting.sinceMs) >= patienceMs) {
-        return this.#fail(`no answer in ${Math.round(patienceMs)} ms`);
-      }
-      if (waiting.expiresMs > nowMs) continue;
+      const stalledMs = Math.max(this.#heardMs, waiting.sinceMs) + patienceMs;
+      if (nowMs >= stalledMs) return this.#fail(`no answer in ${Math.round(patienceMs)} ms`);
+      // A connection opens a moment after its first request. That request waits for this moment too: if it ended alone,
+      // the connection would stay, and the next request would wait for the frozen node as long again.
+      if (waiting.expiresMs > nowMs || stalledMs <= waiting.expiresMs + MIN_SWEEP_MS) continue;
       this.#waiting.delete(waiting);
       waiting.settle(this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`));
     }

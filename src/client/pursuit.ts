@@ -64,16 +64,9 @@ export class Pursuit {
 
   /** Makes the first attempt. If other requests already look for the leader, it waits for what they find. */
   begin(server: ServerAddress): void {
-    const { platform, search, troubles } = this.#shared;
-    const { limits } = this.#call;
-    const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
-    if (!this.#isForLeader || !search.isUnderWay) return this.#step(() => this.#attempt(server));
-    search.pause(this.#progress, 0, limits.deadlineMs - platform.now(), () => {
-      const leftMs = limits.deadlineMs - platform.now();
-      // The search was given up, and it is too late to begin another.
-      const isLate = search.leader === undefined && leftMs < LAST_ATTEMPT_MS;
-      if (isLate && troubles.isKnownSince(beganMs(limits))) search.sleep(leftMs, attempt);
-      else attempt();
+    this.#step(() => {
+      if (this.#isForLeader && this.#shared.search.isUnderWay) this.#awaitSearch(server);
+      else this.#attempt(server);
     });
   }
 
@@ -95,6 +88,19 @@ export class Pursuit {
   #end(tell: () => void): void {
     this.#shared.search.ended(this.#progress);
     this.#shared.platform.soon(tell);
+  }
+
+  #awaitSearch(server: ServerAddress): void {
+    const { platform, search, troubles } = this.#shared;
+    const { limits } = this.#call;
+    const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
+    search.pause(this.#progress, 0, this.#leftMs(), () => {
+      const leftMs = limits.deadlineMs - platform.now();
+      // The search was given up, and it is too late to begin another.
+      const isLate = search.leader === undefined && leftMs < LAST_ATTEMPT_MS;
+      if (isLate && troubles.isKnownSince(beganMs(limits))) search.sleep(leftMs, attempt);
+      else attempt();
+    });
   }
 
   #attempt(server: ServerAddress): void {

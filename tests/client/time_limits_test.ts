@@ -1,0 +1,165 @@
+/**
+ * A connection looks at its requests only when one is due. These tests hold that no limit is overslept that way.
+ */
+import { assert, assertEquals } from "@std/assert";
+import { type ClientRequest, type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
+import {
+  type ByteStream,
+  type ClientPlatform,
+  DraftyClient,
+  type ServerAddress,
+} from "../../src/client/mod.ts";
+import { errorResponse } from "./fake_server.ts";
+
+const CONNECT_MS = 1;
+const ROUND_TRIP_MS = 2;
+const NOT_FOUND: ClientResponse = {
+  type: "GetResponse",
+  found: false,
+  value: new Uint8Array(0),
+  appliedIndex: 1,
+  isAgeKnown: false,
+  ageMs: 0,
+};
+
+/** How a call ended, and when. Empty while it goes on. */
+interface Ending {
+  atMs?: number;
+  how?: string;
+}
+
+/** Nodes on a network that takes time, and a clock that the test moves one millisecond at a time. */
+class SlowNetwork implements ClientPlatform {
+  nowMs = 0;
+  respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
+  readonly #timers = new Set<{ atMs: number; run: () => void }>();
+
+  now = () => this.nowMs;
+  random = () => 0;
+
+  after(delayMs: number, run: () => void): () => void {
+    const timer = { atMs: this.nowMs + delayMs, run };
+    this.#timers.add(timer);
+    return () => this.#timers.delete(timer);
+  }
+
+  async connect({ port }: ServerAddress): Promise<ByteStream> {
+    await new Promise<void>((resolve) => this.after(CONNECT_MS, resolve));
+    const reader = new PacketReader({ families: ["request"] });
+    const answers: Uint8Array[] = [];
+    let wake = () => {};
+    return {
+      write: (bytes) => {
+        reader.push(bytes.slice());
+        for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
+          if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
+          const message = this.respond(packet.message, port);
+          if (message === undefined) continue;
+          const envelope = { transactionId: packet.envelope.transactionId };
+          this.after(ROUND_TRIP_MS, () => {
+            answers.push(encodePacket({ family: "response", envelope, message }));
+            wake();
+          });
+        }
+        return Promise.resolve(bytes.length);
+      },
+      read: async (buffer) => {
+        while (answers.length === 0) await new Promise<void>((resolve) => wake = resolve);
+        const answer = answers.shift() ?? new Uint8Array(0);
+        buffer.set(answer);
+        return answer.length;
+      },
+      close: () => {},
+    };
+  }
+
+  async pass(ms: number): Promise<void> {
+    await settle();
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
+      this.nowMs++;
+      for (const timer of [...this.#timers]) {
+        if (timer.atMs > this.nowMs || !this.#timers.delete(timer)) continue;
+        timer.run();
+        await settle();
+      }
+    }
+  }
+
+  endingOf(call: Promise<unknown>): Ending {
+    const ending: Ending = {};
+    const end = (how: string) => Object.assign(ending, { atMs: this.nowMs, how });
+    call.then(() => end("answered"), (error: Error) => end(error.name));
+    return ending;
+  }
+}
+
+/** Lets chains of promises run out. A timer would do so too, but thousands of them take seconds. */
+async function settle(): Promise<void> {
+  for (let link = 0; link < 60; link++) await Promise.resolve();
+}
+
+function servers(...ports: number[]): ServerAddress[] {
+  return ports.map((port) => ({ host: "node", port }));
+}
+
+Deno.test("a subscriber probes a quiet node after two seconds, and notices soon that it is dead", async () => {
+  const network = new SlowNetwork();
+  const pingsMs: number[] = [];
+  network.respond = ({ type }) => {
+    if (type === "PingRequest") return pingsMs.push(network.nowMs) === 1 ? errorResponse("busy") : undefined;
+    return pingsMs.length > 0
+      ? undefined
+      : { type: "SubscribeResponse", isOver: false, toldUpTo: 1, news: [] };
+  };
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  const ending = network.endingOf(Array.fromAsync(client.subscribe("query")));
+  await network.pass(10_000);
+  const [first = NaN, second = NaN] = pingsMs;
+  assert(first < 2_100 && second - first < 2_100, `probed at ${pingsMs}`);
+  assert((ending.atMs ?? Infinity) - first < 4_500, `noticed at ${ending.atMs}, last heard at ${first}`);
+});
+
+for (const scout of ["a one-shot get", "a read of all pages"]) {
+  Deno.test(`a call on a closed client fails at once, while ${scout} still looks for the leader`, async () => {
+    const network = new SlowNetwork();
+    let asked = 0;
+    network.respond = () => asked++ === 0 ? errorResponse("noLeader") : undefined;
+    const isOneShot = scout === "a one-shot get";
+    const client = new DraftyClient({ servers: servers(1), platform: network, isOneShot });
+    network.endingOf(isOneShot ? client.get("a") : client.pages().next());
+    await network.pass(100);
+    client.close();
+    const ending = network.endingOf(client.get("b"));
+    await network.pass(100);
+    assertEquals(ending, { atMs: 100, how: "ClientClosedError" });
+  });
+}
+
+Deno.test("a frozen node on a fresh connection is waited for once, not once for each request", async () => {
+  const network = new SlowNetwork();
+  network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
+  using client = new DraftyClient({ servers: servers(1, 2), platform: network, attemptTimeoutMs: 990 });
+  network.endingOf(client.get("a"));
+  await network.pass(900);
+  const second = network.endingOf(client.get("b"));
+  await network.pass(300);
+  assertEquals(second.how, "answered");
+});
+
+Deno.test("a program that computes for long between two calls does not stretch the limits of later ones", async () => {
+  const network = new SlowNetwork();
+  network.respond = (request) => {
+    if (request.type === "PutRequest") return { type: "PutResponse", index: 1 };
+    return request.type === "GetRequest" && request.key.length === 1 ? NOT_FOUND : undefined;
+  };
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  network.endingOf(client.get("a"));
+  await network.pass(3_000);
+  network.endingOf(client.put("a", "value"));
+  network.nowMs += 950;
+  network.endingOf(client.get("a"));
+  await network.pass(10);
+  const ending = network.endingOf(client.get("never answered", { timeoutMs: 50 }));
+  await network.pass(100);
+  assert(ending.how !== undefined && ending.how !== "answered", `the call ended as ${ending.how}`);
+});
