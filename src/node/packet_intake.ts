@@ -69,7 +69,10 @@ export interface PacketUser {
    * read have been taken. Returns false to get no more packets before {@linkcode PacketIntake.resume}.
    */
   handle(packet: Packet): boolean;
-  /** Called after each read: whether it completed a frame, and how many bytes of an incomplete frame wait. */
+  /**
+   * Called after each read, and when a read must wait for the next turn: whether it completed a frame, and how many
+   * bytes of an incomplete frame wait.
+   */
   heard(isWhole: boolean, pendingBytes: number): void;
   /** Called when nothing more will come. `error` is set if the stream ended within a packet, or was no packraft. */
   finished(error: PackraftError | undefined): void;
@@ -149,6 +152,8 @@ export class PacketIntake {
     while (this.#reader.hasUnread) {
       // Checked for each packet: hundreds of connections that waited for the same room continue in one turn.
       if (!budget.hasRoom && this.#promptLeft <= 0) {
+        // The frame that the last read left open is whole now. Its time limit must not run on while the node is slow.
+        if (this.#isWhole) this.#user.heard(true, 0);
         budget.whenRoom(this.resume, this.#isCaughtUp);
         return false;
       }

@@ -364,3 +364,27 @@ Deno.test("of hundreds that wait for the next turn, only as many begin to read a
   renewals.shift()?.();
   assertEquals(readCount, 10);
 });
+
+Deno.test("a client whose packets wait for the next turn has no incomplete frame, so no time limit closes it", () => {
+  const ping = encodePacket({
+    family: "request",
+    envelope: { transactionId: "p" },
+    message: { type: "PingRequest" },
+  });
+  const burst = new Uint8Array(ping.length * 100).map((_, at) => ping[at % ping.length] ?? 0);
+  const pieces = [burst.subarray(0, 1), burst.subarray(1)];
+  const heard: [boolean, number][] = [];
+  const read = (buffer: Uint8Array) => {
+    const piece = pieces.shift() ?? new Uint8Array(0);
+    buffer.set(piece);
+    intake.came(piece.length || null);
+  };
+  const intake: PacketIntake = new PacketIntake(
+    { remoteHost: "", localHost: "", read, begin() {}, write() {}, close() {} },
+    new PacketReader(),
+    { handle: () => true, heard: (...news) => heard.push(news), finished() {} },
+    new SharedReading(new TurnBudget(10_000, { now: () => 0, after: () => () => {} })),
+  );
+  intake.readOn();
+  assertEquals(heard, [[false, 1], [true, 0]]);
+});
