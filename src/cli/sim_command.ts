@@ -119,7 +119,7 @@ function headOf(options: SimOptions): string {
       : `${mutant === undefined ? "" : "up to "}${seeds} seeds from ${firstSeed}`,
   ];
   if (nodes !== undefined) lines[0] += `, ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
-  if (options.hasLibrary) lines[0] += ", with the client library";
+  if (options.hasLibrary) lines[0] += ", through the promises of the client";
   if (mutant !== undefined) lines.push(`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`);
   if (scenario !== undefined) {
     lines.push(`scenario ${scenario.name}: ${scenario.says} (${scenario.source})`);
@@ -159,7 +159,7 @@ async function failuresOf(
   if (failed === undefined || first === undefined) {
     return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not noticed\n`;
   }
-  // A scenario is short already, and a run that does not repeat cannot be made smaller. Shrinking cannot wait for the library.
+  // A scenario is short already, and a run that does not repeat cannot be made smaller. Shrinking cannot wait for promises.
   const isShrinkable = options.scenario === undefined && !options.hasLibrary &&
     failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable

@@ -36,7 +36,7 @@ export const SIM_COMMAND: Command = {
       value: "NAME",
       summary: "put a bug back and see what comes of it; --bug list shows all",
     },
-    { name: "library", summary: "let the clients be programs that use the real client library" },
+    { name: "library", summary: "run the client through its promises, as programs do: slower" },
     { name: "columns", summary: "tell a story with a column for each node, and the logs under it" },
     {
       name: "trace",
@@ -48,7 +48,7 @@ export const SIM_COMMAND: Command = {
     { name: "each", summary: "print a line of JSON for each seed, as soon as it has run" },
   ],
   details:
-    `The nodes are the real ones; network, disks, clocks and clients are simulated, and fail as the seed has it. Every
+    `Nodes and clients are the real ones; network, disks and clocks are simulated, and fail as the seed has it. Every
 promise of Raft is checked after every event, and at the end whether the clients saw one consistent store.
 
 A bug is shown in its own scenario; one that has none is looked for on seeds.

@@ -25,7 +25,7 @@ export interface SimOptions {
   /** How many processes share the seeds. */
   readonly jobs: number;
   readonly nodes: number | undefined;
-  /** Whether the clients are programs with the real client library. */
+  /** Whether the programs use all of `DraftyClient`, with its promises. */
   readonly hasLibrary: boolean;
   readonly scenario: Scenario | undefined;
   readonly mutant: Mutant | undefined;

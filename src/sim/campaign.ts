@@ -10,7 +10,7 @@ import type { Failure, RunResult } from "./run.ts";
 /** At this interval a run is repeated, beginning with the first. Both times must give the same result. */
 const RUNS_PER_REPEAT = 50;
 
-/** Runs one seed: by itself, in a scenario, or with the client library. */
+/** Runs one seed: by itself, in a scenario, or through the promises of the client. */
 export type Runner<Result = RunResult | Promise<RunResult>> = (
   seed: number,
   options: { readonly records: boolean },
