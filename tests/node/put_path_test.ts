@@ -23,7 +23,7 @@ interface Coverage {
 
 testOnProcesses("a put passes the files that the README names, all of them", async () => {
   const readme = await Deno.readTextFile(new URL("README.md", ROOT));
-  const walk = /follow one `put`[^]*?\n\n/.exec(readme)?.[0] ?? "";
+  const walk = /follow\s+one\s+`put`[^]*?\n\n/.exec(readme)?.[0] ?? "";
   const named = [...walk.matchAll(/`(src\/[\w/]+\.ts)`/g)].map(([, path]) => path);
   assert(named.length > 3, walk);
 
@@ -41,6 +41,10 @@ testOnProcesses("a put passes the files that the README names, all of them", asy
     });
     await client.put("colour", "red"); // now it leads
     const passed = await filesThatRun(() => client.put("colour", "green"));
+    const own = passed.filter((path) => /^(src|packraft)\//.test(path));
+    console.log(
+      `a put ran code of ${own.length} files, the client's included; the README names ${named.length}`,
+    );
     assertEquals(named.filter((path) => !passed.includes(`${path}`)), []);
   } finally {
     await node.stop();
