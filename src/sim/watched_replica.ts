@@ -171,7 +171,14 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
 /** A request with its own bytes, because the buffer that it came in is used again. */
 function ownRequest(request: ReplicaRequest): ReplicaRequest {
   switch (request.type) {
-    case "PutRequest":
+    case "PutRequest": {
+      const { clientId, key, value } = request;
+      return { ...request, clientId: clientId.slice(), key: key.slice(), value: value.slice() };
+    }
+    case "SubmitRequest":
+      return { ...request, clientId: request.clientId.slice(), command: request.command.slice() };
+    case "QueryRequest":
+      return { ...request, question: request.question.slice() };
     case "DeleteRequest":
       return { ...request, clientId: request.clientId.slice(), key: request.key.slice() };
     case "PutManyRequest":
