@@ -357,6 +357,7 @@ export class Connection implements StreamEvents {
     }
     // No request can have waited too long for a word before its own time is up.
     if (this.#waiting.every(({ expiresMs }) => expiresMs > nowMs)) return;
+    const expired: Waiting[] = [];
     for (const waiting of this.#waiting.all()) {
       // A node that is silent while an answer is due counts as stalled, so the other requests do not wait as long
       // again. But a request with a longer limit may use it.
@@ -365,9 +366,28 @@ export class Connection implements StreamEvents {
       if (nowMs >= stalledMs) return this.#fail(`no answer in ${Math.round(patienceMs)} ms`);
       // A connection opens a moment after its first request. That request waits for this moment too: if it ended alone,
       // the connection would stay, and the next request would wait for the frozen node as long again.
-      if (waiting.expiresMs > nowMs || stalledMs <= waiting.expiresMs + MIN_SWEEP_MS) continue;
-      this.#waiting.delete(waiting);
+      if (waiting.expiresMs <= nowMs && stalledMs > waiting.expiresMs + MIN_SWEEP_MS) expired.push(waiting);
+    }
+    this.#withdraw(expired.filter(({ number }) => number > this.#sentUpTo));
+    for (const waiting of expired) this.#waiting.delete(waiting);
+    for (const waiting of expired) {
       waiting.settle(this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`));
+    }
+  }
+
+  /**
+   * Takes requests out of the bytes that wait for the socket. Their callers are told that nothing was done, so they must
+   * not leave when the connection opens after all, or when the present write ends.
+   */
+  #withdraw(requests: readonly Waiting[]): void {
+    if (requests.length === 0) return;
+    const ids = new Set(requests.map(({ transactionId }) => transactionId));
+    const reader = new PacketReader({ families: ["request"] });
+    reader.push(this.#unsent.take());
+    for (let packet = reader.next(); packet?.family === "request"; packet = reader.next()) {
+      // Nobody repeats an UnsubscribeRequest, and it is right however late it comes.
+      const isKept = !ids.has(packet.envelope.transactionId) || packet.message.type === "UnsubscribeRequest";
+      if (isKept) appendPacket(this.#unsent, packet);
     }
   }
 

@@ -11,7 +11,6 @@ import {
 } from "../../src/client/mod.ts";
 import { errorResponse } from "./fake_server.ts";
 
-const CONNECT_MS = 1;
 const ROUND_TRIP_MS = 2;
 const NOT_FOUND: ClientResponse = {
   type: "GetResponse",
@@ -31,6 +30,7 @@ interface Ending {
 /** Nodes on a network that takes time, and a clock that the test moves one millisecond at a time. */
 class SlowNetwork implements ClientPlatform {
   nowMs = 0;
+  connectMs = 1;
   respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
 
@@ -44,7 +44,7 @@ class SlowNetwork implements ClientPlatform {
   }
 
   async connect({ port }: ServerAddress): Promise<ByteStream> {
-    await new Promise<void>((resolve) => this.after(CONNECT_MS, resolve));
+    await new Promise<void>((resolve) => this.after(this.connectMs, resolve));
     const reader = new PacketReader({ families: ["request"] });
     const answers: Uint8Array[] = [];
     let wake = () => {};
@@ -162,4 +162,19 @@ Deno.test("a program that computes for long between two calls does not stretch t
   const ending = network.endingOf(client.get("never answered", { timeoutMs: 50 }));
   await network.pass(100);
   assert(ending.how !== undefined && ending.how !== "answered", `the call ended as ${ending.how}`);
+});
+
+Deno.test("a write that is called not done does not leave when its connection opens after all", async () => {
+  const network = new SlowNetwork();
+  network.connectMs = 300;
+  const asked: string[] = [];
+  network.respond = ({ type }) => (asked.push(type), NOT_FOUND);
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  const before = network.endingOf(client.get("a"));
+  const write = network.endingOf(client.put("a", "value", { timeoutMs: 100 }));
+  await network.pass(1);
+  const after = network.endingOf(client.get("a"));
+  await network.pass(400);
+  assertEquals([before.how, write.how, after.how], ["answered", "UnreachableError", "answered"]);
+  assertEquals(asked, ["GetRequest", "GetRequest"]);
 });
