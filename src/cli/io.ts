@@ -4,6 +4,7 @@
  * @module
  */
 import { CommandError } from "./errors.ts";
+import { outputAtomBytes, outputPieces } from "./output_pieces.ts";
 import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
 
 export interface CliIo {
@@ -60,17 +61,14 @@ export function processIo(): CliIo {
   return {
     out(data) {
       try {
-        writeAllSync(Deno.stdout, typeof data === "string" ? encoder.encode(data) : data);
+        writeOutSync(typeof data === "string" ? encoder.encode(data) : data);
       } catch (error) {
         throw outputError(error);
       }
     },
     async print(text) {
-      const bytes = encoder.encode(text);
       try {
-        for (let offset = 0; offset < bytes.length;) {
-          offset += await writeWhenReady(bytes.subarray(offset));
-        }
+        await writeOut(encoder.encode(text));
       } catch (error) {
         throw outputError(error);
       }
@@ -128,18 +126,33 @@ function outputError(error: unknown): Error {
   return new IoError("cannot write to standard output", error, "the command itself may be done");
 }
 
-async function writeWhenReady(bytes: Uint8Array): Promise<number> {
-  for (;;) {
+async function writeOut(bytes: Uint8Array): Promise<void> {
+  const pieces = outputPieces(bytes, outputAtomBytes());
+  for (let piece = pieces.next(); !piece.done;) {
     try {
-      return await Deno.stdout.write(bytes);
+      piece = pieces.next(await Deno.stdout.write(piece.value));
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      piece = pieces.next(undefined);
     }
   }
 }
 
-/** Writes all bytes, however few the stream takes at a time. */
+function writeOutSync(bytes: Uint8Array): void {
+  const pieces = outputPieces(bytes, outputAtomBytes());
+  for (let piece = pieces.next(); !piece.done;) {
+    try {
+      piece = pieces.next(Deno.stdout.writeSync(piece.value));
+    } catch (error) {
+      if (!(error instanceof Deno.errors.WouldBlock)) throw error;
+      pauseSync();
+      piece = pieces.next(undefined);
+    }
+  }
+}
+
+/** Writes all bytes, however few the stream takes at a time. Not for standard output: see `output_pieces.ts`. */
 export function writeAllSync(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8Array): void {
   for (let offset = 0; offset < bytes.length;) {
     offset += whenReady(() => stream.writeSync(bytes.subarray(offset)));
@@ -186,7 +199,11 @@ function whenReady<Result>(run: () => Result): Result {
       return run();
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
+      pauseSync();
     }
   }
+}
+
+function pauseSync(): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
 }

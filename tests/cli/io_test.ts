@@ -1,5 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { writeAllSync } from "../../src/cli/io.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
+import { TEXTS } from "./long_output.ts";
 
 Deno.test("what is printed is whole where the reader is slow and the stream does not wait for him", () => {
   const taken: number[] = [];
@@ -17,3 +19,21 @@ Deno.test("what is printed is whole where the reader is slow and the stream does
   writeAllSync(stream, bytes);
   assertEquals(taken, [...bytes]);
 });
+
+testOnProcesses(
+  "nothing is printed twice into a real pipe that does not block and is read slowly",
+  async () => {
+    const expected = TEXTS.join("");
+    await using child = new Deno.Command(Deno.execPath(), {
+      args: ["run", "--allow-all", new URL("long_output.ts", import.meta.url).pathname],
+      stdout: "piped",
+    }).spawn();
+    let printed = "";
+    for await (const piece of child.stdout) {
+      printed += new TextDecoder().decode(piece);
+      if (printed.length > expected.length) break;
+      await new Promise((resolve) => setTimeout(resolve, 30));
+    }
+    assertEquals([printed.length, printed === expected], [expected.length, true]);
+  },
+);
