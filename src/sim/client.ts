@@ -19,6 +19,7 @@ import type { Random } from "../platform/virtual/random.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { HistoryRecorder } from "./history.ts";
 import type { Mutant } from "./mutant.ts";
+import type { Trace } from "./trace.ts";
 import { Violation } from "./violation.ts";
 
 const ATTEMPT_TIMEOUT_MS = 400;
@@ -39,6 +40,7 @@ export interface ClientConfiguration {
 export interface ClientWorld {
   readonly queue: EventQueue;
   readonly history: HistoryRecorder;
+  readonly trace: Trace;
   readonly nodes: readonly NodeId[];
   readonly mutant: Mutant | undefined;
   clientConfiguration(): ClientConfiguration;
@@ -230,7 +232,16 @@ export class SimClient {
     if (!(error instanceof ClientError)) throw new Violation("no-crash", `client ${this.id} fails: ${error}`);
     this.counts.unknown++;
     const isSurelyNotDone = this.#settings.hasTcp && !(error instanceof OutcomeUnknownError);
-    if (isSurelyNotDone && historyId !== undefined) this.#world.history.drop(historyId);
+    if (historyId === undefined) return;
+    const { history, queue, trace } = this.#world;
+    const { kind, key } = history.waiting(historyId);
+    const verdict = isSurelyNotDone ? "it was not done" : "the outcome is unknown";
+    trace.say(
+      queue.nowMs,
+      () => `client ${this.id} gives up its ${kind} of "${key}", and says: ${verdict}`,
+      "client",
+    );
+    if (isSurelyNotDone) history.drop(historyId);
   }
 
   /** All nodes may have moved, or the client may have met another cluster first. Then only a new configuration helps. */

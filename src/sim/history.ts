@@ -80,7 +80,7 @@ export class HistoryRecorder {
    * an answer and for an answer that its operation cannot have: a history with a hole in it would judge nothing.
    */
   complete(id: number, output: string | boolean | undefined): void {
-    const operation = this.#waiting(id);
+    const operation = this.waiting(id);
     const returnedAt = this.#nextEvent++;
     if (operation.kind === "get" && typeof output !== "boolean") {
       this.#operations.set(id, { ...operation, output, returnedAt });
@@ -95,7 +95,7 @@ export class HistoryRecorder {
 
   /** Takes out a call that surely took no effect and never will, such as one that no node accepted. */
   drop(id: number): void {
-    this.#waiting(id);
+    this.waiting(id);
     this.#operations.delete(id);
   }
 
@@ -104,7 +104,8 @@ export class HistoryRecorder {
     return [...this.#operations.values()];
   }
 
-  #waiting(id: number): Operation {
+  /** The call with this id. Throws a RangeError unless it waits for its answer. */
+  waiting(id: number): Operation {
     const operation = this.#operations.get(id);
     if (operation === undefined) throw new RangeError(`operation ${id}: never called, or dropped`);
     if (operation.returnedAt !== undefined) throw new RangeError(`operation ${id}: answered before`);

@@ -49,12 +49,11 @@ export const PROGRAM_SCENARIOS = [
     nodes: 3,
     says: "a client that never hears an answer does not say that its write was not done",
     source: "drafty",
-    stresses: /"2"/,
+    stresses: /written at .*"2"|gives up/,
   }, (c) => {
     const program = connectedProgram(c);
     c.cut(1, 0);
     c.expectSame("the outcome", outcomeOf(c, (onOver) => program.put("x", onOver, "2")), "unknown");
-    c.tell("the client gives up");
     c.heal();
     c.expectSame("x", c.get("x"), "2");
   }),
@@ -63,11 +62,13 @@ export const PROGRAM_SCENARIOS = [
     nodes: 3,
     says: "a write that a follower sends on is done by the leader",
     source: "Raft §8",
+    stresses: /ask the leader.*put/,
   }, (c) => {
     c.elect(1);
     c.put("x", "1", { at: 1 });
     c.settle();
     c.put("x", "2", { at: 2 });
+    c.tell(`the client says that its put of "2" is done`);
     c.expectSame("x", c.get("x", { at: 1 }), "2");
   }),
 
@@ -119,7 +120,11 @@ export const PROGRAM_SCENARIOS = [
     c.put("x", "x".repeat(4_000));
     c.tell(`a stranger sends ${BURST.count} gets at once, and reads no answer`);
     const { readCount, mostInOneTurn } = c.programs.burst("x", BURST);
-    c.expect("a turn reads about a thousand at most", mostInOneTurn < 1_100, mostInOneTurn);
-    c.expect("the node reads some, and then no more", readCount > 0 && readCount < BURST.count, readCount);
+    c.expect("a turn reads about a thousand at most", mostInOneTurn < 1_100, `${mostInOneTurn} gets`);
+    c.expect(
+      "the node reads some, and then no more",
+      readCount > 0 && readCount < BURST.count,
+      `${readCount} gets`,
+    );
   }),
 ];
