@@ -1,5 +1,5 @@
 // A state machine that counts. A command is a whole number to add, as text; its result is the sum, and so is the answer
-// to any question. What is no such number changes nothing: it must not throw.
+// to any question. The leader refuses what is no such number. Still, `apply` must not throw for any bytes.
 import type { StateMachine } from "@drafty/drafty";
 
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -14,9 +14,13 @@ export class Counter implements StateMachine {
     return this.#sum;
   }
 
+  levelOf(command: Uint8Array): number {
+    return /^-?\d+$/.test(textOf(command)) ? 0 : Infinity;
+  }
+
   apply(command: Uint8Array): Uint8Array {
     const sum = this.#sum + Number(textOf(command));
-    if (Number.isSafeInteger(sum)) this.#sum = sum;
+    if (this.levelOf(command) === 0 && Number.isSafeInteger(sum)) this.#sum = sum;
     return bytesOf(this.#sum);
   }
 

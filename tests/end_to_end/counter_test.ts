@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { DraftyClient, RequestError } from "../../src/client/mod.ts";
+import { BadAnswerError, connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
@@ -140,7 +140,12 @@ testOnProcesses(
       'the state machine "counter", which has no keys',
     );
     await assertRejects(() => client.get("k"), RequestError, "use submit and query");
-    assertEquals(await submit("no number"), "3");
+    await assertRejects(() => submit("no number"), RequestError);
+    {
+      await using store = await connect(`127.0.0.1:${example.clientPorts[0]}`);
+      await assertRejects(() => store.atomic().set("k", "v").commit(), RequestError);
+      await assertRejects(() => store.get("k"), BadAnswerError, "another state machine");
+    }
 
     const { leader } = await client.ping();
     const commands = [

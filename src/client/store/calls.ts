@@ -14,6 +14,7 @@ import {
   type Codec,
   NEWS,
   type News,
+  PackraftError,
   type Read,
   READ_ANSWER,
   SPACE_REPORT,
@@ -26,7 +27,7 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
-import { ClientClosedError } from "../errors.ts";
+import { BadAnswerError, ClientClosedError } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
 import type { ClientPlatform } from "../platform.ts";
 
@@ -116,7 +117,7 @@ export class StoreCalls {
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
     const bytes = ARENA.copy(bytesOf(number, schema, fields));
     const { result, index } = await this.client.submit(bytes, options);
-    return { version: index, result: ATOMIC_RESULT.read(new ByteReader(result)) };
+    return { version: index, result: decoded(ATOMIC_RESULT, result) };
   }
 
   /** Reads several ranges as they are at one moment. */
@@ -124,7 +125,7 @@ export class StoreCalls {
     const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[], count: 0, hasMore: false }));
     const { answers, appliedIndex } = await this.client.queryOnce(questionOf("read", read), options);
     for (const answer of answers) {
-      const { range, pairs, count, hasMore } = READ_ANSWER.read(new ByteReader(answer));
+      const { range, pairs, count, hasMore } = decoded(READ_ANSWER, answer);
       const read = ranges[range];
       if (read === undefined) continue;
       read.pairs.push(...pairs);
@@ -141,7 +142,7 @@ export class StoreCalls {
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     for await (const { answers, appliedIndex } of this.client.answers(questionOf("read", read), options)) {
       for (const answer of answers) {
-        yield { ...READ_ANSWER.read(new ByteReader(answer)), version: appliedIndex };
+        yield { ...decoded(READ_ANSWER, answer), version: appliedIndex };
       }
     }
   }
@@ -154,20 +155,33 @@ export class StoreCalls {
     options?: CallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Told, void> {
     for await (const { news, toldUpTo } of this.client.subscribe(questionOf("watch", watch), options)) {
-      yield { news: news.map((piece) => NEWS.read(new ByteReader(piece))), toldUpTo };
+      yield { news: news.map((piece) => decoded(NEWS, piece)), toldUpTo };
     }
   }
 
   /** The spaces that exist. */
   async spaces(options?: CallOptions): Promise<SpaceReport[]> {
     const answers = await this.client.query(questionOf("spaces", {}), options);
-    return answers.map((answer) => SPACE_REPORT.read(new ByteReader(answer)));
+    return answers.map((answer) => decoded(SPACE_REPORT, answer));
   }
 
   /** The present version of the store. Every later write has a greater one. */
   async version(options?: CallOptions): Promise<number> {
     const { version } = await this.read({ space: "", ranges: [] }, options);
     return version;
+  }
+}
+
+/** Another state machine takes the store's bytes for its own commands and questions, and answers in its own way. */
+function decoded<T>(codec: Codec<T>, answer: Uint8Array): T {
+  try {
+    return codec.read(new ByteReader(answer));
+  } catch (error) {
+    if (!(error instanceof PackraftError)) throw error;
+    throw new BadAnswerError(
+      `the answer is not one of the key-value store (${error.message}); does this cluster run another state machine?`,
+      "noKeys",
+    );
   }
 }
 
