@@ -2,9 +2,11 @@
  * A failing run told in sentences.
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { sentenceOfFault } from "../../src/sim/actions.ts";
 import { columnsOf } from "../../src/sim/columns.ts";
 import { type Failure, type RunResult, runSeed } from "../../src/sim/run.ts";
-import { sentencesOfPlan, sentencesOfTrace, storyOf } from "../../src/sim/story.ts";
+import { sentencesOfTrace, storyOf } from "../../src/sim/story.ts";
+import { groupedLines } from "../../src/sim/story_groups.ts";
 import type { TraceKind, TraceLine } from "../../src/sim/trace.ts";
 import { LENIENT_VOTERS, SMALL_QUORUM, smallFailure } from "./broken_cores.ts";
 
@@ -33,7 +35,13 @@ Deno.test("storyOf() names every fault that the failure takes, in their order", 
   const { result: small } = smallFailure(LENIENT_VOTERS);
   assert(small.failure !== undefined && small.plan.length > 0);
   const story = storyOf(small, small.failure);
-  const places = sentencesOfPlan(small).map((sentence) => story.indexOf(sentence));
+  // The same fault of several nodes at one moment is one line.
+  const faults = small.plan.map(({ atMs, fault }): TraceLine => ({
+    atMs,
+    kind: "fault",
+    text: sentenceOfFault(fault),
+  }));
+  const places = sentencesOfTrace(groupedLines(faults)).map((sentence) => story.indexOf(sentence));
   assert(places.every((place) => place >= 0), `${places}`);
   assertEquals(places, [...places].sort((a, b) => a - b));
 });
