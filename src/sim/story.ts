@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { sentenceOfFault } from "./actions.ts";
 import { type InvariantName, INVARIANTS } from "./invariants.ts";
 import type { Failure, RunResult } from "./run.ts";
 import { groupedLines } from "./story_groups.ts";
@@ -73,11 +72,6 @@ export function tellingLines(
   const lines = groupedLines(upToTheCulprit(eventful(result.lines, failure), failure));
   const kept = chosen(lines, failure, result.plan.length > 0);
   return { lines: kept, leftOut: lines.length - kept.length };
-}
-
-/** The faults of a plan, one line each. */
-export function sentencesOfPlan(result: RunResult): string[] {
-  return result.plan.map(({ atMs, fault }) => `${seconds(atMs)}  ${sentenceOfFault(fault)}`);
 }
 
 /** Every line of the trace, with its time. */
