@@ -97,6 +97,19 @@ export class Membership {
     }
   }
 
+  /**
+   * A move needs a leader. If the others have lost their majority since it began, the operator does what
+   * `docs/operations.md` says: starts the node at its old address again. Returns whether that was the case.
+   */
+  maybeMoveBack(): boolean {
+    if (this.#moving === 0 || this.isSound([])) return false;
+    const machine = this.#world.machine(this.#moving);
+    this.#operator.giveUp();
+    machine.moveTo(machine.port - 1);
+    machine.start();
+    return true;
+  }
+
   #add(node: NodeId): void {
     const machine = this.#world.machine(node);
     const isEmpty = machine.hasDisk && !machine.isUp && this.#random.chance(COMES_BACK_EMPTY);
@@ -115,7 +128,7 @@ export class Membership {
     });
   }
 
-  /** Another address: the process ends, starts there, and the others are told. It cannot be left half done. */
+  /** Another address: the process ends, starts there, and the others are told. The operator asks until it is done. */
   #move(node: NodeId): void {
     const machine = this.#world.machine(node);
     machine.moveTo(machine.port + 1);

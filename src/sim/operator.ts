@@ -40,6 +40,7 @@ export class Operator {
   readonly #world: OperatorWorld;
   readonly #random: Random;
   #underWay = 0;
+  #lastWish: Wish | undefined;
 
   constructor(world: OperatorWorld, random: Random) {
     this.#world = world;
@@ -77,13 +78,20 @@ export class Operator {
     }, DEADLINE_MS);
   }
 
+  /** Stops asking for what was wished last. */
+  giveUp(): void {
+    if (this.#lastWish !== undefined) this.#end(this.#lastWish, "unknown");
+  }
+
   #begin(request: ClientRequest, ended: (outcome: WishOutcome) => void, limitMs: number): void {
     this.#underWay++;
     const wish = { request, ended, deadlineMs: this.#world.queue.nowMs + limitMs, attempt: 0, isOver: false };
+    this.#lastWish = wish;
     this.#attempt(wish, this.#random.pick(this.#world.nodes));
   }
 
   #attempt(wish: Wish, node: NodeId): void {
+    if (wish.isOver) return;
     const { queue } = this.#world;
     if (queue.nowMs >= wish.deadlineMs) return this.#end(wish, "unknown");
     const attempt = ++wish.attempt;

@@ -130,7 +130,6 @@ function safetyPhase(world: World): void {
 export function livenessPhase(world: World, random: Random): void {
   const core = coreOf(world, random);
   world.healCore(core);
-  const startMs = world.queue.nowMs;
   const probe = world.addClient();
   let isServed = false;
   const write = () =>
@@ -139,7 +138,10 @@ export function livenessPhase(world: World, random: Random): void {
       else isServed = true;
     });
   write();
-  if (!world.advanceUntil(() => isServed, LIVENESS_LIMIT_MS)) {
+  let startMs = world.queue.nowMs;
+  while (!world.advanceUntil(() => isServed, LIVENESS_LIMIT_MS)) {
+    startMs = world.queue.nowMs;
+    if (world.membership.maybeMoveBack()) continue;
     throw new Violation(
       "availability",
       `nodes ${core.join(", ")} served no write within ${LIVENESS_LIMIT_MS} ms`,

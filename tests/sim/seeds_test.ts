@@ -71,6 +71,7 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1228016451: "a sync failed while a write was taken back, and the log looked as if it had been put back",
   1229016943: "the answer to a registration is lost, and the simulated operator did not start the member",
   1229017499: "a late question makes one of three begin anew, and the simulator took a second one away",
+  1250007187: "the same while a second one moves: the operator has to start that one at its old address",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
