@@ -85,7 +85,9 @@ export class Soundness {
       if (isSuperseded(life) && !this.#forgetful.has(node)) this.forgets(node);
       const view = this.#world.machine(node).view();
       if (view === undefined || view.role === "rejoining") continue;
-      const { hardState: { owedEnd } } = this.#world.checker.diskOf(node);
+      const { hardState: { owedEnd, currentTerm } } = this.#world.checker.diskOf(node);
+      // Its disk does not say yet that it takes part, for example because it is full. After a crash it would ask again.
+      if (currentTerm < view.currentTerm) continue;
       const end = { index: view.lastLogIndex, term: view.log.termAt(view.lastLogIndex) ?? 0 };
       // It may not stand yet.
       if (end.index < view.life || (owedEnd !== undefined && isNewer(owedEnd, end))) continue;

@@ -72,6 +72,8 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1229016943: "the answer to a registration is lost, and the simulated operator did not start the member",
   1229017499: "a late question makes one of three begin anew, and the simulator took a second one away",
   1250007187: "the same while a second one moves: the operator has to start that one at its old address",
+  1250018399:
+    "a node with a full disk went on after the cluster was moved, and the simulator took it for sound",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
