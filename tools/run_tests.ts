@@ -9,6 +9,9 @@ import { type Job, type Outcome, runJobs } from "./test_lanes.ts";
 const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
+/** The slowest file takes a minute, and the slowest job of many files five. */
+const FILE_LIMIT_MS = 6 * 60_000;
+const FOLDERS_LIMIT_MS = 25 * 60_000;
 
 /** Campaigns, every bug put back, failures made small, and what is the same again when it is run twice. */
 const LONG_SIMULATIONS = [
@@ -80,7 +83,7 @@ const STAGES: readonly Stage[] = [
   {
     name: "real processes, and the types of all that there is",
     jobs: [
-      { name: "types", args: ["task", "check"] },
+      { name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS },
       ...(IS_ALL ? [withoutPermissions()] : []),
       ...largestFirst([
         ...WAITING_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
@@ -137,7 +140,8 @@ function report(outcomes: readonly Outcome[]): void {
 /** Types are checked once for all, and not by each of these. Deno's own KV is there to compare with. */
 function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
   const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv", SEEDED];
-  return { name, args: ["test", ...flags, ...args], ...(env && { env }) };
+  const limitMs = args.length === 1 ? FILE_LIMIT_MS : FOLDERS_LIMIT_MS;
+  return { name, args: ["test", ...flags, ...args], limitMs, ...(env && { env }) };
 }
 
 /** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */
@@ -146,6 +150,7 @@ function withoutPermissions(): Job {
   return {
     name: "without permissions",
     isRepeat: true,
+    limitMs: FOLDERS_LIMIT_MS,
     args: ["test", "--no-prompt", "--no-check", SEEDED, `--ignore=${long.join()}`],
   };
 }

@@ -1,8 +1,12 @@
 /**
  * Runs `deno` several times side by side, and adds up what its tests count.
  *
+ * Deno gives a test all the time in the world. One that waits in vain would hold up the whole run and never be named. So
+ * each job has a limit, and its output ends with the name of the test that did not end.
+ *
  * @module
  */
+import { killAll, processTree } from "../src/cli/process_tree.ts";
 
 /** One call of `deno`, and what to call it. */
 export interface Job {
@@ -11,6 +15,8 @@ export interface Job {
   readonly env?: Readonly<Record<string, string>>;
   /** Whether other jobs run the same tests: then only its failures are counted. */
   readonly isRepeat?: boolean;
+  /** After this time it is killed and has failed. Far above what a busy machine needs. */
+  readonly limitMs: number;
 }
 
 /** What a job came to. */
@@ -27,6 +33,8 @@ export interface Outcome {
 
 /** How many characters of a job's failures are said again. */
 const MAX_REPEATED = 8_000;
+/** How long output may take to arrive after its job has ended. A process that the job left behind keeps the pipe open. */
+const LAST_OUTPUT_MS = 5_000;
 /** Where nodes of tests may listen: below the ports that systems give to outgoing connections. */
 const FIRST_PORT = 10_000;
 const PORTS = 20_000;
@@ -58,16 +66,25 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     stdout: "piped",
     stderr: "piped",
   }).spawn();
-  const [text, errors] = await Promise.all([
-    textOf(child.stdout, isAlone ? Deno.stdout : undefined),
-    textOf(child.stderr, isAlone ? Deno.stderr : undefined),
+  const enough = new AbortController();
+  const texts = Promise.all([
+    textOf(child.stdout, enough.signal, isAlone ? Deno.stdout : undefined),
+    textOf(child.stderr, enough.signal, isAlone ? Deno.stderr : undefined),
   ]);
+  let isOverdue = false;
+  const limit = setTimeout(async () => {
+    isOverdue = true;
+    killAll(await processTree(child.pid), "SIGKILL");
+  }, job.limitMs);
   const { success: isGood } = await child.status;
+  clearTimeout(limit);
+  const patience = setTimeout(() => enough.abort(), LAST_OUTPUT_MS);
+  const [text, errors] = await texts;
+  clearTimeout(patience);
   const seconds = (performance.now() - sinceMs) / 1_000;
   if (!isAlone) console.log(`-- ${job.name} (${seconds.toFixed(1)} s)\n${text.trim()}`);
   const summary = /(\d+) passed[^|]*\| (\d+) failed(?:[^|]*\| (\d+) ignored)?/.exec(text);
   const failed = Number(summary?.[2] ?? 0);
-  const errorsAt = text.lastIndexOf("\n ERRORS \n");
   return {
     job,
     isGood,
@@ -76,24 +93,34 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     // A job can fail without a failed test: a file that does not load, say. None of its tests has run then.
     failed: isGood ? failed : Math.max(1, failed),
     ignored: Number(summary?.[3] ?? 0),
-    failures: isGood
-      ? ""
-      : errorsAt < 0
-      ? errors.slice(-MAX_REPEATED)
-      : text.slice(errorsAt).slice(0, MAX_REPEATED),
+    failures: isGood ? "" : isOverdue ? overdue(job, text) : failuresIn(text, errors),
   };
 }
 
-/** All of a stream; handed on as it comes, if there is somebody. */
+function overdue({ limitMs }: Job, text: string): string {
+  return `did not end within ${limitMs / 1_000} s, and was killed. Its last lines:\n${
+    text.slice(-MAX_REPEATED / 4)
+  }`;
+}
+
+function failuresIn(text: string, errors: string): string {
+  const errorsAt = text.lastIndexOf("\n ERRORS \n");
+  return errorsAt < 0 ? errors.slice(-MAX_REPEATED) : text.slice(errorsAt).slice(0, MAX_REPEATED);
+}
+
+/** All of a stream, or what has come until `enough`; handed on as it comes, if there is somebody. */
 async function textOf(
   stream: ReadableStream<Uint8Array>,
+  enough: AbortSignal,
   to?: { write(bytes: Uint8Array): Promise<number> },
 ): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
-  for await (const chunk of stream) {
-    await to?.write(chunk);
-    text += decoder.decode(chunk, { stream: true });
+  const reader = stream.getReader();
+  enough.addEventListener("abort", () => reader.cancel());
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    await to?.write(chunk.value);
+    text += decoder.decode(chunk.value, { stream: true });
   }
   return text;
 }

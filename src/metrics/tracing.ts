@@ -7,12 +7,13 @@
  */
 import {
   encodeTraceParent,
+  type Entry,
   type PeerEnvelope,
   type PeerMessage,
   type TraceParent,
   traceParentIn,
 } from "../../packraft/mod.ts";
-import type { NodeId, Speaker } from "../raft/mod.ts";
+import { lastIndexOf, type NodeId, type Speaker } from "../raft/mod.ts";
 import type { ReplicaOptions, ReplicaOutput, ReplicaRequest } from "../replica/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
 import { MeasuredReplica, type TimedAsker } from "./measured_replica.ts";
@@ -39,12 +40,17 @@ export interface Tracing {
   readonly outgoing: Outgoing;
 }
 
+/** A follower that is further behind than so many batches gets their writes without a trace. */
+const KEPT_TRACES = 64;
+
 export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Asker> {
   readonly #tracer: Tracer;
   readonly #node: NodeId;
   readonly #requests = new Map<Asker, Span>();
   /** The first of the writes that are not in the log yet: it stands for all that travel with it. */
   #write: Span | undefined;
+  /** The traces of the last batches, the oldest first, for followers that get them late. */
+  readonly #logged: { readonly index: number; readonly write: Span }[] = [];
   /** What this node does for a leader in the present turn. */
   #following: Span | undefined;
   #endOfLog = 0;
@@ -66,8 +72,8 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
       {
         ...output,
         send: (to, message) => {
-          const hasEntries = message.type === "AppendEntriesRequest" && message.entries.length > 0;
-          if (hasEntries && this.#write !== undefined) outgoing.headers = encodeTraceParent(this.#write);
+          const write = message.type === "AppendEntriesRequest" ? this.#writeIn(message.entries) : undefined;
+          outgoing.headers = write && encodeTraceParent(write);
           output.send(to, message);
           outgoing.headers = undefined;
         },
@@ -102,10 +108,25 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
   override flush(): void {
     super.flush();
     const { role, lastLogIndex } = this.view();
-    if (role !== "leader" || lastLogIndex > this.#endOfLog) this.#write = undefined;
+    if (role !== "leader") {
+      this.#write = undefined;
+      this.#logged.length = 0;
+    } else if (lastLogIndex > this.#endOfLog && this.#write !== undefined) {
+      if (this.#logged.push({ index: lastLogIndex, write: this.#write }) > KEPT_TRACES) this.#logged.shift();
+      this.#write = undefined;
+    }
     this.#endOfLog = lastLogIndex;
     this.#following?.end();
     this.#following = undefined;
+  }
+
+  /** The first traced write among these entries. */
+  #writeIn(entries: readonly Entry[]): Span | undefined {
+    const [first, last] = [entries[0], entries.at(-1)];
+    if (first === undefined || last === undefined) return undefined;
+    const upTo = lastIndexOf(last);
+    const logged = this.#logged.find(({ index }) => index >= first.index && index <= upTo);
+    return logged?.write ?? (upTo > this.#endOfLog ? this.#write : undefined);
   }
 
   #sync(storage: DurableStorage): void {

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { pause } from "../node/loopback.ts";
+import { eventually } from "../chaos/waiting.ts";
 
 interface Span {
   readonly traceId: string;
@@ -61,25 +61,23 @@ testOnProcesses("a write is one trace on all nodes", async () => {
   for (const [name, value] of Object.entries(environment)) Deno.env.set(name, value);
   try {
     await withCluster({}, async (cluster) => {
-      const leader = await cluster.waitForLeader();
+      await cluster.waitForLeader();
       using client = cluster.client();
       await client.put("colour", "green");
-      const whole = () => {
-        return collector.spans.filter(({ name }) => name === "drafty write").map((write) =>
-          collector.spans.filter(({ traceId }) => traceId === write.traceId)
-        ).find((trace) => trace.filter(({ name }) => name === "drafty follow").length === 2);
-      };
-      while (whole() === undefined) await pause(20);
-      const trace = whole() ?? [];
-      const write = trace.find(({ name }) => name === "drafty write");
-      assert(write !== undefined);
-      assertEquals(nodeOf(write), leader);
-      const followers = trace.filter(({ name }) => name === "drafty follow");
-      assertEquals(followers.map(({ parentSpanId }) => parentSpanId), [write.spanId, write.spanId]);
-      assertEquals(
-        [leader, ...followers.map(nodeOf)].sort(),
-        [1, 2, 3],
+      // A follower that is slow to answer is sent the write again, and has two spans then.
+      const { write, follows } = await eventually(
+        "a trace with both followers",
+        30_000,
+        () =>
+          collector.spans.filter(({ name }) => name === "drafty write").map((write) => ({
+            write,
+            follows: collector.spans.filter(({ name, traceId }) =>
+              name === "drafty follow" && traceId === write.traceId
+            ),
+          })).find(({ follows }) => new Set(follows.map(nodeOf)).size === 2),
       );
+      assertEquals(new Set(follows.map(({ parentSpanId }) => parentSpanId)), new Set([write.spanId]));
+      assertEquals(new Set([write, ...follows].map(nodeOf)), new Set([1, 2, 3]));
     });
   } finally {
     for (const name of Object.keys(environment)) Deno.env.delete(name);
