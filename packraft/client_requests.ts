@@ -9,6 +9,7 @@ import {
   MAX_CONSOLE_LINE_BYTES,
   MAX_HOST_BYTES,
   MAX_LUID_BYTES,
+  MAX_MACHINE_NAME_BYTES,
   MAX_PUTS_AT_ONCE,
   MAX_QUESTION_BYTES,
   MAX_TOKEN_BYTES,
@@ -144,18 +145,32 @@ export type ConsoleRequest = {
   readonly line: string;
 };
 
-/** A command for the state machine that the cluster runs, whichever that is. */
-export type SubmitRequest = {
-  readonly type: "SubmitRequest";
-  readonly command: Uint8Array;
-} & SessionFields;
+/** Bytes mean something else to each state machine. So a request can say for which one it is. */
+export type MachineField = {
+  /** The name of the machine. A cluster that runs another one refuses the request. Without it, any takes it. */
+  readonly machine?: string;
+};
+/** The form in bytes of a command. */
+export const COMMAND: Schema<Uint8Array> = bytes({ max: MAX_COMMAND_BYTES });
+/** The form in bytes of a question. */
+export const QUESTION: Schema<Uint8Array> = bytes({ max: MAX_QUESTION_BYTES });
+const MACHINE = text({ max: MAX_MACHINE_NAME_BYTES });
+
+/** A command for the state machine that the cluster runs. */
+export type SubmitRequest =
+  & {
+    readonly type: "SubmitRequest";
+    readonly command: Uint8Array;
+  }
+  & SessionFields
+  & MachineField;
 
 /** A question to it: answered by one or more QueryResponses. */
 export type QueryRequest = {
   readonly type: "QueryRequest";
   readonly question: Uint8Array;
   readonly mode: ReadMode;
-};
+} & MachineField;
 
 /**
  * "Tell me what happens from now on, as far as it answers this question." Any node serves it, from its own state. Answered by
@@ -164,7 +179,7 @@ export type QueryRequest = {
 export type SubscribeRequest = {
   readonly type: "SubscribeRequest";
   readonly question: Uint8Array;
-};
+} & MachineField;
 
 /** That is enough: ends what the SubscribeRequest with this transaction id began on the same connection. */
 export type UnsubscribeRequest = {
@@ -237,13 +252,16 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
   ConsoleRequest: { number: 0x4c, schema: record({ line: text({ max: MAX_CONSOLE_LINE_BYTES }) }) },
   SubmitRequest: {
     number: 0x4d,
-    schema: record({ ...SESSION_FIELDS, command: bytes({ max: MAX_COMMAND_BYTES }) }),
+    schema: withOptional(record({ ...SESSION_FIELDS, command: COMMAND, machine: MACHINE }), "machine"),
   },
   QueryRequest: {
     number: 0x4e,
-    schema: record({ question: bytes({ max: MAX_QUESTION_BYTES }), mode: READ_MODE }),
+    schema: withOptional(record({ question: QUESTION, mode: READ_MODE, machine: MACHINE }), "machine"),
   },
-  SubscribeRequest: { number: 0x4f, schema: record({ question: bytes({ max: MAX_QUESTION_BYTES }) }) },
+  SubscribeRequest: {
+    number: 0x4f,
+    schema: withOptional(record({ question: QUESTION, machine: MACHINE }), "machine"),
+  },
   UnsubscribeRequest: { number: 0x50, schema: record({ subscription: text({ max: MAX_LUID_BYTES }) }) },
   SightRequest: { number: 0x51, schema: record(NO_FIELDS) },
   PutManyRequest: {

@@ -5,10 +5,10 @@
  *   0  magic      4 bytes  70 6b 72 66 ("pkrf")
  *   4  version    u8       1
  *   5  type       u8       the number of the message (see messages.ts)
- *   6  flags      u16 BE   0; other bits are not defined in version 1
+ *   6  flags      u16 BE   bit 0: headers follow the envelope; other bits are not defined in version 1
  *   8  bodyBytes  u32 BE   1 to maxFrameBytes - 16
  *  12  crc32      u32 BE   over bytes 4 to 11 of the header, then the body
- *  16  body               the envelope of the message's family, then the message; nothing after it
+ *  16  body               the envelope of the message's family, its headers if any, the message; nothing after it
  * ```
  *
  * A frame is valid if and only if each of these holds. Everything in the header but the checksum is checked
@@ -21,6 +21,7 @@ import { ByteReader, wordAt } from "./byte_reader.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { crc32 } from "./crc32.ts";
 import { PackraftError } from "./errors.ts";
+import { ENVELOPE_HEADERS } from "./headers.ts";
 import { DIRECT_CLIENT_ENVELOPE, DIRECT_MESSAGES, DIRECT_PEER_ENVELOPE } from "./hot_codecs.ts";
 import { MAX_FRAME_BYTES } from "./limits.ts";
 import {
@@ -43,8 +44,11 @@ const MAGIC = [0x70, 0x6b, 0x72, 0x66] as const;
 const MAGIC_NUMBER = 0x706b7266;
 const VERSION_OFFSET = 4;
 const TYPE_OFFSET = 5;
+const LOW_FLAGS_OFFSET = 7;
 const BODY_BYTES_OFFSET = 8;
 const CRC_OFFSET = 12;
+/** Nearly no message has headers, and the others should not pay for them. */
+const HAS_HEADERS = 1;
 
 /** How requests and responses of HTTP begin. */
 const HTTP_STARTS = ["GET ", "POST", "PUT ", "HEAD", "DELE", "OPTI", "PATC", "CONN", "TRAC", "PRI ", "HTTP"];
@@ -94,11 +98,14 @@ function writeFrame(writer: ByteWriter, packet: Packet): void {
     throw new PackraftError("unknownType", `"${packet.message.type}" is no ${packet.family} message`);
   }
   const start = writer.length;
+  const { headers } = packet.envelope;
+  const hasHeaders = headers !== undefined && headers.length > 0;
   writer.u32(MAGIC_NUMBER);
-  writer.u32(PROTOCOL_VERSION * 0x1000000 + kind.number * 0x10000); // flags: none
+  writer.u32(PROTOCOL_VERSION * 0x1000000 + kind.number * 0x10000 + (hasHeaders ? HAS_HEADERS : 0));
   writer.u32(0); // bodyBytes, known below
   writer.u32(0); // crc32, known below
   kind.envelope.write(writer, packet.envelope);
+  if (hasHeaders) ENVELOPE_HEADERS.write(writer, { headers });
   kind.message.write(writer, packet.message);
   const end = writer.length;
   const body = start + FRAME_HEADER_BYTES;
@@ -142,7 +149,9 @@ export function frameBytes(
     );
   }
   const flags = wordAt(bytes, start + VERSION_OFFSET) & 0xffff;
-  if (flags !== 0) throw new PackraftError("unknownFlags", `flags 0x${flags.toString(16)} are not known`);
+  if (flags > HAS_HEADERS) {
+    throw new PackraftError("unknownFlags", `flags 0x${flags.toString(16)} are not known`);
+  }
   const bodyBytes = wordAt(bytes, start + BODY_BYTES_OFFSET);
   if (bodyBytes === 0) throw new PackraftError("badFrameLength", "frame length 0: a body has at least 1 B");
   const wholeBytes = FRAME_HEADER_BYTES + bodyBytes;
@@ -169,7 +178,10 @@ export function decodeFrame(bytes: Uint8Array, start: number, end: number): Pack
     );
   }
   const reader = new ByteReader(bytes, body, end);
-  const envelope = kind.envelope.read(reader);
+  let envelope = kind.envelope.read(reader);
+  if (bytes[start + LOW_FLAGS_OFFSET] === HAS_HEADERS) {
+    envelope = { ...envelope, ...ENVELOPE_HEADERS.read(reader) };
+  }
   const message = kind.message.read(reader);
   if (reader.remaining > 0) {
     throw new PackraftError("trailingBytes", `${kind.name} is followed by ${reader.remaining} B`);

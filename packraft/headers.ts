@@ -14,9 +14,11 @@ import { ByteReader } from "./byte_reader.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES } from "./limits.ts";
-import { bytes } from "./schema.ts";
+import { bytes, record } from "./schema.ts";
 
 export const HEADERS = bytes({ max: MAX_HEADERS_BYTES });
+/** Behind an envelope, if a flag of the frame says so. They are never empty: a packet has one form in bytes. */
+export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADERS_BYTES }) });
 
 /** The numbers that have a meaning. */
 const TIME = 1;

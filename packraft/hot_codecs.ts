@@ -6,10 +6,14 @@
  * @module
  */
 import type { ByteReader } from "./byte_reader.ts";
-import type { ByteWriter } from "./byte_writer.ts";
-import { CLIENT_ID, READ_MODE } from "./client_requests.ts";
-import { HEADERS } from "./headers.ts";
-import { MAX_CLUSTER_ID_BYTES, MAX_CLUSTER_UID_BYTES, MAX_HOST_BYTES, MAX_LUID_BYTES } from "./limits.ts";
+import { CLIENT_ID, COMMAND, QUESTION, READ_MODE } from "./client_requests.ts";
+import {
+  MAX_CLUSTER_ID_BYTES,
+  MAX_CLUSTER_UID_BYTES,
+  MAX_HOST_BYTES,
+  MAX_LUID_BYTES,
+  MAX_MACHINE_NAME_BYTES,
+} from "./limits.ts";
 import type {
   AppendEntriesRequest,
   AppendEntriesResponse,
@@ -27,20 +31,7 @@ let lastClusterId = "";
 let lastClusterUid = "";
 /** A follower hears its leader, and hardly anybody else. */
 let lastHost = "";
-
-/** Nearly no envelope has any. */
-function writeHeaders(writer: ByteWriter, headers: Uint8Array | undefined): void {
-  if (headers === undefined) writer.u8(0);
-  else HEADERS.write(writer, headers);
-}
-
-/** An envelope, with the headers that follow it if there are any. */
-function withHeaders<Envelope>(reader: ByteReader, envelope: Envelope): Envelope {
-  const start = reader.offset;
-  if (reader.u8() === 0) return envelope; // their length: a view of nothing would cost more than the rest
-  reader.rewind(start);
-  return { ...envelope, headers: HEADERS.read(reader) };
-}
+let lastMachine = "";
 
 export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
   write(writer, envelope) {
@@ -55,30 +46,25 @@ export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
     writer.text(envelope.host, MAX_HOST_BYTES);
     PORT.write(writer, envelope.peerPort);
     writer.varint(envelope.addressIndex);
-    writeHeaders(writer, envelope.headers);
   },
-  read: (reader) =>
-    withHeaders(reader, {
-      clusterId: lastClusterId = reader.text(MAX_CLUSTER_ID_BYTES, lastClusterId),
-      clusterUid: lastClusterUid = reader.text(MAX_CLUSTER_UID_BYTES, lastClusterUid),
-      from: reader.varint(),
-      to: reader.varint(),
-      life: reader.varint(),
-      wallMs: reader.varint(),
-      level: reader.varint(),
-      luid: reader.text(MAX_LUID_BYTES),
-      host: lastHost = reader.text(MAX_HOST_BYTES, lastHost),
-      peerPort: PORT.read(reader),
-      addressIndex: reader.varint(),
-    }),
+  read: (reader) => ({
+    clusterId: lastClusterId = reader.text(MAX_CLUSTER_ID_BYTES, lastClusterId),
+    clusterUid: lastClusterUid = reader.text(MAX_CLUSTER_UID_BYTES, lastClusterUid),
+    from: reader.varint(),
+    to: reader.varint(),
+    life: reader.varint(),
+    wallMs: reader.varint(),
+    level: reader.varint(),
+    luid: reader.text(MAX_LUID_BYTES),
+    host: lastHost = reader.text(MAX_HOST_BYTES, lastHost),
+    peerPort: PORT.read(reader),
+    addressIndex: reader.varint(),
+  }),
 };
 
 export const DIRECT_CLIENT_ENVELOPE: Codec<ClientEnvelope> = {
-  write(writer, envelope) {
-    writer.text(envelope.transactionId, MAX_LUID_BYTES);
-    writeHeaders(writer, envelope.headers);
-  },
-  read: (reader) => withHeaders(reader, { transactionId: reader.text(MAX_LUID_BYTES) }),
+  write: (writer, envelope) => writer.text(envelope.transactionId, MAX_LUID_BYTES),
+  read: (reader) => ({ transactionId: reader.text(MAX_LUID_BYTES) }),
 };
 
 const PUT_REQUEST: Codec<ClientRequestOf<"PutRequest">> = {
@@ -129,6 +115,48 @@ const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
     ageMs: reader.varint(),
   }),
 };
+
+const SUBMIT_REQUEST: Codec<ClientRequestOf<"SubmitRequest">> = {
+  write(writer, message) {
+    CLIENT_ID.write(writer, message.clientId);
+    writer.varint(message.sequence);
+    writer.varint(message.answeredUpTo);
+    COMMAND.write(writer, message.command);
+    writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
+  },
+  read: (reader) =>
+    withMachine(reader, {
+      type: "SubmitRequest",
+      clientId: CLIENT_ID.read(reader),
+      sequence: reader.varint(),
+      answeredUpTo: reader.varint(),
+      command: COMMAND.read(reader),
+    }),
+};
+
+const QUERY_REQUEST: Codec<ClientRequestOf<"QueryRequest">> = {
+  write(writer, message) {
+    QUESTION.write(writer, message.question);
+    READ_MODE.write(writer, message.mode);
+    writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
+  },
+  read: (reader) =>
+    withMachine(reader, {
+      type: "QueryRequest",
+      question: QUESTION.read(reader),
+      mode: READ_MODE.read(reader),
+    }),
+};
+
+/** Adds the last field to a request, unless it is empty. */
+function withMachine<Request extends object>(
+  reader: ByteReader,
+  request: Request & { machine?: string },
+): Request {
+  const machine = reader.text(MAX_MACHINE_NAME_BYTES, lastMachine);
+  if (machine !== "") request.machine = lastMachine = machine;
+  return request;
+}
 
 const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
   write(writer, message) {
@@ -193,6 +221,8 @@ export const DIRECT_MESSAGES: ReadonlyMap<string, Codec<any>> = new Map<string, 
   ["PutResponse", PUT_RESPONSE],
   ["GetRequest", GET_REQUEST],
   ["GetResponse", GET_RESPONSE],
+  ["SubmitRequest", SUBMIT_REQUEST],
+  ["QueryRequest", QUERY_REQUEST],
   ["AppendEntriesRequest", APPEND_ENTRIES_REQUEST],
   ["AppendEntriesResponse", APPEND_ENTRIES_RESPONSE],
 ]);

@@ -15,9 +15,8 @@ import type { ClientRequest } from "./client_requests.ts";
 import type { ClientResponse } from "./client_responses.ts";
 import { MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES, MAX_LUID_BYTES } from "./limits.ts";
 import type { PeerMessage } from "./peer_messages.ts";
-import { HEADERS } from "./headers.ts";
 import { CLUSTER_UID, PORT } from "./records.ts";
-import { record, type Schema, text, varint, withOptional } from "./schema.ts";
+import { record, type Schema, text, varint } from "./schema.ts";
 
 export * from "./client_requests.ts";
 export * from "./client_responses.ts";
@@ -57,24 +56,20 @@ export type PeerEnvelope = {
   /** Extra fields of the message (`headers.ts`), if anything. */
   readonly headers?: Uint8Array;
 };
-/** The form in bytes of {@linkcode PeerEnvelope}. */
-export const PEER_ENVELOPE: Schema<PeerEnvelope> = withOptional(
-  record({
-    clusterId: text({ max: MAX_CLUSTER_ID_BYTES }),
-    clusterUid: CLUSTER_UID,
-    from: varint,
-    to: varint,
-    life: varint,
-    wallMs: varint,
-    level: varint,
-    luid: text({ max: MAX_LUID_BYTES }),
-    host: text({ max: MAX_HOST_BYTES }),
-    peerPort: PORT,
-    addressIndex: varint,
-    headers: HEADERS,
-  }),
-  "headers",
-);
+/** The form in bytes of {@linkcode PeerEnvelope}, without the headers: the frame has them. */
+export const PEER_ENVELOPE: Schema<PeerEnvelope> = record({
+  clusterId: text({ max: MAX_CLUSTER_ID_BYTES }),
+  clusterUid: CLUSTER_UID,
+  from: varint,
+  to: varint,
+  life: varint,
+  wallMs: varint,
+  level: varint,
+  luid: text({ max: MAX_LUID_BYTES }),
+  host: text({ max: MAX_HOST_BYTES }),
+  peerPort: PORT,
+  addressIndex: varint,
+});
 
 /** What stands in front of every request of a client, and of every response to one. */
 export type ClientEnvelope = {
@@ -83,11 +78,10 @@ export type ClientEnvelope = {
   /** Extra fields of the message (`headers.ts`), if anything. */
   readonly headers?: Uint8Array;
 };
-/** The form in bytes of {@linkcode ClientEnvelope}. */
-export const CLIENT_ENVELOPE: Schema<ClientEnvelope> = withOptional(
-  record({ transactionId: text({ max: MAX_LUID_BYTES }), headers: HEADERS }),
-  "headers",
-);
+/** The form in bytes of {@linkcode ClientEnvelope}, without the headers. */
+export const CLIENT_ENVELOPE: Schema<ClientEnvelope> = record({
+  transactionId: text({ max: MAX_LUID_BYTES }),
+});
 
 // -------------------------------------------------------------------------------------------- types
 

@@ -24,6 +24,8 @@ import { bool, bytes, list, oneOf, record, type Schema, text, varint } from "./s
 export const SPACE: Schema<string> = text({ max: MAX_SPACE_NAME_BYTES });
 /** The database that is meant where none is named. */
 export const DEFAULT_DATABASE = "default";
+/** The name of the state machine that takes these commands and questions. Every file of its data directory has it. */
+export const KEY_VALUE_NAME = "key-value";
 /** The database in which locks are. The first part of each key is the name of a lock. */
 export const LOCK_DATABASE = "drafty.locks";
 

@@ -4,5 +4,8 @@ import { DraftyClient, loadClusterConfig } from "@drafty/drafty";
 const servers = loadClusterConfig().nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
 using client = new DraftyClient({ servers });
 const [step] = Deno.args;
-const sum = step === undefined ? (await client.query(""))[0] : (await client.submit(step)).result;
+const options = { machine: "counter" }; // a cluster that runs another machine refuses
+const sum = step === undefined
+  ? (await client.query("", options))[0]
+  : (await client.submit(step, options)).result;
 console.log(new TextDecoder().decode(sum));

@@ -169,7 +169,7 @@ class Client:
 
     def exchange(self, request, fields):
         transaction = secrets.token_hex(4)
-        self.connection.sendall(encode(request, {"transactionId": transaction, "headers": b""}, fields))
+        self.connection.sendall(encode(request, {"transactionId": transaction}, fields))
         name, envelope, answer = decode(self.stream)
         if envelope["transactionId"] == "":  # about the connection, and so about this request: it has no other
             self.close()
@@ -207,7 +207,8 @@ CODE = (
 )
 REFUSAL = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
 
-ENVELOPE = {"transactionId": Bytes(range(65), is_text=True), "headers": Bytes(range(129))}
+ENVELOPE = {"transactionId": Bytes(range(65), is_text=True)}
+ENVELOPES = (ENVELOPE, {**ENVELOPE, "headers": Bytes(range(1, 129))})  # by the flags of the frame
 LEVELS = {"levels": [Bytes(range(65), is_text=True)]}
 MESSAGES = {
     "PingRequest": (0x40, {}),
@@ -231,8 +232,9 @@ NAMES = {number: name for name, (number, _) in MESSAGES.items()}
 def encode(name, envelope, fields):
     """A message as a frame."""
     number, kind = MESSAGES[name]
-    body = write(ENVELOPE, envelope) + write(kind, fields)
-    head = struct.pack(">BBHI", 1, number, 0, len(body))
+    flags = int("headers" in envelope)
+    body = write(ENVELOPES[flags], envelope) + write(kind, fields)
+    head = struct.pack(">BBHI", 1, number, flags, len(body))
     return b"pkrf" + head + struct.pack(">I", zlib.crc32(head + body)) + body
 
 
@@ -243,12 +245,12 @@ def decode(stream):
     check(magic == b"pkrf", "badMagic")
     check(version == 1, "unsupportedVersion")
     check(number in NAMES, "unknownType")
-    check(flags == 0, "unknownFlags")
+    check(flags <= 1, "unknownFlags")
     check(1 <= length <= 4_194_288, "badFrameLength")
     body = take(stream, length)
     check(zlib.crc32(head[4:12] + body) == crc, "badChecksum")
     rest = io.BytesIO(body)
-    envelope, fields = read(ENVELOPE, rest), read(MESSAGES[NAMES[number]][1], rest)
+    envelope, fields = read(ENVELOPES[flags], rest), read(MESSAGES[NAMES[number]][1], rest)
     check(rest.read() == b"", "trailingBytes")
     return NAMES[number], envelope, fields
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
-import { KEY_VALUE_NAME, Store } from "../kv/mod.ts";
+import { Store } from "../kv/mod.ts";
 import { OpaqueMachine, ReplicatedState } from "../machine/mod.ts";
 import { readSurvivor } from "../replica/sole_survivor.ts";
 import { adoptDirectory } from "../storage/adoption.ts";

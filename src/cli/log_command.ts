@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { decodeMembership, type Membership, singlesOf } from "../../packraft/mod.ts";
-import { decodeCommand, isSingleWrite, KEY_VALUE_NAME, textOfCommand } from "../kv/mod.ts";
+import { decodeMembership, KEY_VALUE_NAME, type Membership, singlesOf } from "../../packraft/mod.ts";
+import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
 import {
   inspectDirectory,

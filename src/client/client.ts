@@ -25,12 +25,18 @@ import { unlessAborted } from "./call_limits.ts";
 import { Caller } from "./caller.ts";
 import { OutcomeUnknownError } from "./errors.ts";
 import { eventPlatformOf } from "./event_platform.ts";
-import { checkedBytes, checkedKey, checkedLine, checkedValue } from "./inputs.ts";
+import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
-import { type CallOptions, checkedOptions, checkWhole, type DraftyClientOptions } from "./options.ts";
+import {
+  type CallOptions,
+  checkedOptions,
+  checkWhole,
+  type DraftyClientOptions,
+  type MachineCallOptions,
+} from "./options.ts";
 import { type Page, PageQueue } from "./page_queue.ts";
 import type { Answers, Happened, StalePairs, StaleRead } from "./read_results.ts";
-import { DELETE, PUT, SUBMIT, Write, Writer } from "./writes.ts";
+import { DELETE, PUT, submitTo, Write, Writer } from "./writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
@@ -140,17 +146,23 @@ export class DraftyClient {
    */
   submit(
     command: Uint8Array | string,
-    options?: CallOptions,
+    options?: MachineCallOptions,
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
-      const write = new Write(this.#writer, SUBMIT, this.#caller.limits(options), resolve, reject);
+      const write = new Write(
+        this.#writer,
+        submitTo(checkedMachine(options?.machine)),
+        this.#caller.limits(options),
+        resolve,
+        reject,
+      );
       write.send(checkedBytes("command", command, MAX_COMMAND_BYTES));
     });
     return unlessAborted(call, options?.signal);
   }
 
   /** Asks that state machine a question. Linearizable: the answers reflect every command that was answered before. */
-  async query(question: Uint8Array | string, options?: CallOptions): Promise<readonly Uint8Array[]> {
+  async query(question: Uint8Array | string, options?: MachineCallOptions): Promise<readonly Uint8Array[]> {
     const { answers } = await this.queryOnce(question, options);
     return answers;
   }
@@ -158,10 +170,10 @@ export class DraftyClient {
   /** The same answers, and which state they come from. */
   async queryOnce(
     question: Uint8Array | string,
-    options?: CallOptions & { readonly isStale?: boolean },
+    options?: MachineCallOptions & { readonly isStale?: boolean },
   ): Promise<Answers> {
     const mode = options?.isStale === true ? "stale" : this.#readFrom;
-    const responses = await this.#read(queryOf(question, mode), options);
+    const responses = await this.#read(queryOf(question, mode, options), options);
     const pages = responses.map((response) => expected(response, "QueryResponse"));
     const [first] = pages;
     return {
@@ -177,9 +189,9 @@ export class DraftyClient {
    */
   async *answers(
     question: Uint8Array | string,
-    options?: CallOptions & { readonly isStale?: boolean },
+    options?: MachineCallOptions & { readonly isStale?: boolean },
   ): AsyncGenerator<Answers, void> {
-    const request = queryOf(question, options?.isStale === true ? "stale" : this.#readFrom);
+    const request = queryOf(question, options?.isStale === true ? "stale" : this.#readFrom, options);
     for await (const page of this.#stream(request, options)) {
       const { answers, appliedIndex, isAgeKnown, ageMs } = expected(page, "QueryResponse");
       yield { answers, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
@@ -193,11 +205,15 @@ export class DraftyClient {
    */
   async *subscribe(
     question: Uint8Array | string,
-    options?: CallOptions & { readonly serverNumber?: number },
+    options?: MachineCallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Happened, void> {
     const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
     const queue = new PageQueue(MAX_WAITING_NEWS);
-    const request = { type: "SubscribeRequest", question: bytes } as const;
+    const request = {
+      type: "SubscribeRequest",
+      question: bytes,
+      ...checkedMachine(options?.machine),
+    } as const;
     for await (const page of this.#stream(request, options, queue, options?.serverNumber)) {
       const { news, toldUpTo } = expected(page, "SubscribeResponse");
       yield { news, toldUpTo };
@@ -367,6 +383,11 @@ export class DraftyClient {
   }
 }
 
-function queryOf(question: Uint8Array | string, mode: ReadMode): ClientRequestOf<"QueryRequest"> {
-  return { type: "QueryRequest", question: checkedBytes("question", question, MAX_QUESTION_BYTES), mode };
+function queryOf(
+  question: Uint8Array | string,
+  mode: ReadMode,
+  options: MachineCallOptions | undefined,
+): ClientRequestOf<"QueryRequest"> {
+  const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
+  return { type: "QueryRequest", question: bytes, mode, ...checkedMachine(options?.machine) };
 }

@@ -7,8 +7,10 @@
  */
 import {
   ByteArena,
+  type MachineField,
   MAX_CONSOLE_LINE_BYTES,
   MAX_KEY_BYTES,
+  MAX_MACHINE_NAME_BYTES,
   MAX_VALUE_BYTES,
   MIN_KEY_BYTES,
 } from "../../packraft/mod.ts";
@@ -34,6 +36,14 @@ export function checkedBytes(what: string, data: Uint8Array | string, maxBytes: 
     throw new RequestError(`${what} has ${bytes.length} B; give at most ${maxBytes}`);
   }
   return bytes;
+}
+
+/** The field of a request that names this state machine; none for any. */
+export function checkedMachine(machine: string | undefined): MachineField {
+  if (machine === undefined) return {};
+  if (typeof machine !== "string") throw new RequestError(`machine is ${kindOf(machine)}; give its name`);
+  checkedBytes("machine", machine, MAX_MACHINE_NAME_BYTES);
+  return { machine };
 }
 
 /** A line for the console of a node. */

@@ -7,7 +7,7 @@
 export { DraftyClient } from "./client.ts";
 export type { Answers, Happened, ReadAge, StalePairs, StaleRead } from "./read_results.ts";
 export { tlsPlatform } from "./tls.ts";
-export type { CallOptions, DraftyClientOptions } from "./options.ts";
+export type { CallOptions, DraftyClientOptions, MachineCallOptions } from "./options.ts";
 export type { ClusterMember, ClusterMembers } from "./members.ts";
 export {
   BadAnswerError,

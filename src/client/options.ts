@@ -66,6 +66,15 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of a command or a question. */
+export interface MachineCallOptions extends CallOptions {
+  /**
+   * The name of the state machine that the bytes are for. A cluster that runs another one refuses them, with the reason
+   * `otherMachine`. By default any machine takes them.
+   */
+  readonly machine?: string;
+}
+
 /** The checked options, with the defaults filled in. */
 export type CheckedOptions = ReturnType<typeof checkedOptions>;
 

@@ -6,7 +6,12 @@
  *
  * @module
  */
-import { CLIENT_ID_BYTES, type ClientRequestOf, type ClientResponse } from "../../packraft/mod.ts";
+import {
+  CLIENT_ID_BYTES,
+  type ClientRequestOf,
+  type ClientResponse,
+  type MachineField,
+} from "../../packraft/mod.ts";
 import { expected } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Caller } from "./caller.ts";
@@ -51,19 +56,22 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
   },
 };
 
-export const SUBMIT: WriteKind<{ result: Uint8Array; index: number }> = {
-  requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
-    type: "SubmitRequest",
-    clientId,
-    sequence,
-    answeredUpTo,
-    command,
-  }),
-  resultOf(response) {
-    const { result, index } = expected(response, "SubmitResponse");
-    return { result, index };
-  },
-};
+export function submitTo(machine: MachineField): WriteKind<{ result: Uint8Array; index: number }> {
+  return {
+    requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
+      type: "SubmitRequest",
+      clientId,
+      sequence,
+      answeredUpTo,
+      command,
+      ...machine,
+    }),
+    resultOf(response) {
+      const { result, index } = expected(response, "SubmitResponse");
+      return { result, index };
+    },
+  };
+}
 
 const NO_VALUE = new Uint8Array();
 

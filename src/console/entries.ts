@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { allSinglesOf, decodeMembership, type Entry } from "../../packraft/mod.ts";
-import { decodeCommand, isSingleWrite, KEY_VALUE_NAME, textOfCommand } from "../kv/mod.ts";
+import { allSinglesOf, decodeMembership, type Entry, KEY_VALUE_NAME } from "../../packraft/mod.ts";
+import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
 import { type Replica, shown } from "../replica/mod.ts";
 

@@ -15,6 +15,7 @@ import {
   ByteArena,
   ByteReader,
   KEY,
+  KEY_VALUE_NAME,
   MAX_DELETED_PAIRS,
   MAX_LEASES,
   PackraftError,
@@ -51,9 +52,6 @@ import { Watches } from "./watches.ts";
 /** The answer to a delete of a key that does not exist. A put answers nothing. */
 export const NOT_FOUND = Uint8Array.of(0);
 export const DELETED = Uint8Array.of(1);
-
-/** The name of this machine. Every file of a data directory contains it. */
-export const KEY_VALUE_NAME = "key-value";
 
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;

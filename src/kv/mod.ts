@@ -11,5 +11,5 @@ export {
   type KeyValueCommand,
 } from "./command.ts";
 export { textOfCommand } from "./command_text.ts";
-export { KEY_VALUE_NAME, KeyValueMachine } from "./key_value_machine.ts";
+export { KeyValueMachine } from "./key_value_machine.ts";
 export { Store } from "./store.ts";

@@ -17,6 +17,7 @@ import {
   type HostFacts,
   noConsole,
   notLeader,
+  otherMachine,
   refusalOf,
   rejoining,
   shuttingDown,
@@ -64,6 +65,10 @@ export class Requests<Asker> {
 
   /** A request of a client, to be answered to the same asker. Its bytes may be written to after this call. */
   handle(asker: Asker, request: ReplicaRequest): void {
+    const { name } = this.#options.store.machine;
+    if ("machine" in request && request.machine !== undefined && request.machine !== name) {
+      return this.#answer(asker, otherMachine(name, request.machine));
+    }
     switch (request.type) {
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();

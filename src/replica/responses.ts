@@ -302,6 +302,17 @@ export function unknownToMachine(machine: string): ClientResponse {
   );
 }
 
+export function otherMachine(own: string, wanted: string): ClientResponse {
+  return error(
+    "badRequest",
+    "notDone",
+    0,
+    `this cluster runs the state machine "${own}", and the request is for ${JSON.stringify(wanted)}; ` +
+      "give the client the addresses of a cluster that runs that one",
+    "otherMachine",
+  );
+}
+
 /** A refusal. `reason` tells programs what exactly is wrong, where its code does not. */
 function error(
   code: ErrorCode,

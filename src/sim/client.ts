@@ -6,13 +6,13 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import { Caller } from "../client/caller.ts";
 import { RequestProgress } from "../client/decisions.ts";
 import { ClientError, OutcomeUnknownError } from "../client/errors.ts";
 import type { EventPlatform } from "../client/event_platform.ts";
 import type { ServerAddress } from "../client/platform.ts";
-import { DELETE, PUT, SUBMIT, Write, type WriteKind, Writer } from "../client/writes.ts";
+import { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "../client/writes.ts";
 import type { EventQueue } from "../platform/virtual/event_queue.ts";
 import type { Process } from "../platform/virtual/process.ts";
 import type { Random } from "../platform/virtual/random.ts";
@@ -123,7 +123,7 @@ export class SimClient {
 
   /** Any other command, or question, to the store. The caller judges what comes of it. */
   submit(command: Uint8Array, onOver: OnOver): void {
-    this.#write(SUBMIT, command, undefined, undefined, onOver);
+    this.#write(submitTo({ machine: KEY_VALUE_NAME }), command, undefined, undefined, onOver);
   }
 
   query(question: Uint8Array, onOver: OnOver): void {

@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { BadAnswerError, connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
+import { connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
@@ -143,8 +143,13 @@ testOnProcesses(
     await assertRejects(() => submit("no number"), RequestError);
     {
       await using store = await connect(`127.0.0.1:${example.clientPorts[0]}`);
-      await assertRejects(() => store.atomic().set("k", "v").commit(), RequestError);
-      await assertRejects(() => store.get("k"), BadAnswerError, "another state machine");
+      for (const call of [() => store.atomic().set("k", "v").commit(), () => store.get("k")]) {
+        await assertRejects(
+          call,
+          RequestError,
+          'runs the state machine "counter", and the request is for "key-value"',
+        );
+      }
     }
 
     const { leader } = await client.ping();

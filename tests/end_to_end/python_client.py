@@ -25,7 +25,7 @@ def vectors(path):
             continue
         known += 1
         fields = {key: with_bytes(value) for key, value in vector["message"].items()}
-        envelope = {"headers": b"", **{key: with_bytes(value) for key, value in envelope.items()}}
+        envelope = {key: with_bytes(value) for key, value in envelope.items()}
         if name.startswith("Hello"):
             fields.setdefault("levels", [])
         if name == "HelloRequest":

@@ -11,6 +11,7 @@ import {
   CLIENT_RESPONSES,
   type Family,
   isEmpty,
+  MAX_HEADERS_BYTES,
   type Packet,
   PEER_ENVELOPE,
   PEER_MESSAGES,
@@ -89,10 +90,18 @@ export const KINDS_OF_PACKET: readonly KindOfPacket[] = [
 /** Packets of every message. */
 export const ANY_PACKET: fc.Arbitrary<Packet> = fc.oneof(...KINDS_OF_PACKET.map(({ packets }) => packets));
 
+/** Envelopes, some with headers. */
+function envelopesOf(shape: Shape): fc.Arbitrary<unknown> {
+  const headers = fc.option(fc.uint8Array({ minLength: 1, maxLength: MAX_HEADERS_BYTES }), { freq: 2 });
+  return fc.tuple(valuesOf(shape), headers).map(([envelope, headers]) =>
+    headers === null ? envelope : { ...envelope as object, headers }
+  );
+}
+
 function kindsOf(family: string, envelope: Family[string]["schema"], messages: Family): KindOfPacket[] {
   return Object.entries(messages).map(([type, { schema }]) => ({
     type,
-    packets: fc.record({ envelope: valuesOf(envelope.shape), fields: valuesOf(schema.shape) }, {
+    packets: fc.record({ envelope: envelopesOf(envelope.shape), fields: valuesOf(schema.shape) }, {
       noNullPrototype: true,
     })
       .map(({ envelope, fields }) =>

@@ -101,7 +101,7 @@ Deno.test("each fault of a header is refused as soon as the header is there, wit
     "badFrameLength",
     "frame 4294967311 B exceeds 4194304",
   );
-  assertRefused(PING_FRAME, "badFrameLength", "frame 20 B exceeds 18", { maxFrameBytes: 18 });
+  assertRefused(PING_FRAME, "badFrameLength", "frame 19 B exceeds 18", { maxFrameBytes: 18 });
 });
 
 Deno.test("a fault of a header is found however the header is cut", () => {
@@ -125,11 +125,11 @@ Deno.test("a message of a family that is not accepted here is refused by its hea
 
 Deno.test("a fault of a body says which field, what and how much", () => {
   assertRefused(pingWith({ 18: 0 }), "badChecksum", checksumMessage(pingWith({ 18: 0 })));
-  assertRefused(framed(0x40, Uint8Array.of(0, 0, 1, 2)), "trailingBytes", "PingRequest is followed by 2 B");
+  assertRefused(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "PingRequest is followed by 2 B");
   assertRefused(framed(0x40, Uint8Array.of(5, 65)), "truncated", "transactionId: 5 B wanted, 1 B left");
-  assertRefused(framed(0x42, Uint8Array.of(0, 0, 0)), "limitExceeded", "key: byte string of 0 B is under 1");
+  assertRefused(framed(0x42, Uint8Array.of(0, 0)), "limitExceeded", "key: byte string of 0 B is under 1");
   assertRefused(
-    framed(0x42, Uint8Array.of(0, 0, 0x97, 16)),
+    framed(0x42, Uint8Array.of(0, 0x97, 16)),
     "limitExceeded",
     "key: byte string of 2071 B exceeds 2070",
   );
@@ -139,27 +139,27 @@ Deno.test("a fault of a body says which field, what and how much", () => {
     "transactionId: text of 65 B exceeds 64",
   );
   assertRefused(
-    framed(0x83, Uint8Array.of(0, 0, 0, 1, 1, 0, 9, 1, 1)),
+    framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 9, 1, 1)),
     "limitExceeded",
     "pairs: list of 9 does not fit into 2 B",
   );
   assertRefused(
-    framed(0x83, Uint8Array.of(0, 0, 0, 1, 1, 0, 1, 0, 0, 0)),
+    framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 1, 0, 0, 0)),
     "limitExceeded",
     "pairs: key: byte string of 0 B is under 1",
   );
   assertRefused(
-    framed(0x84, Uint8Array.of(0, 0, 0x80, 0)),
+    framed(0x84, Uint8Array.of(0, 0x80, 0)),
     "nonCanonicalVarint",
     "index: varint of 2 B ends in a zero byte",
   );
   assertRefused(
-    framed(0x84, Uint8Array.of(0, 0, 255, 255, 255, 255, 255, 255, 255, 16)),
+    framed(0x84, Uint8Array.of(0, 255, 255, 255, 255, 255, 255, 255, 16)),
     "integerOutOfRange",
     "index: varint exceeds 9007199254740991",
   );
   assertRefused(
-    framed(0x86, Uint8Array.of(0, 0, 1, 0, 0x80, 0x80, 4)),
+    framed(0x86, Uint8Array.of(0, 1, 0, 0x80, 0x80, 4)),
     "integerOutOfRange",
     "clientPort: 65536 exceeds 65535",
   );
@@ -168,9 +168,9 @@ Deno.test("a fault of a body says which field, what and how much", () => {
     "invalidText",
     "transactionId: text is not valid UTF-8",
   );
-  assertRefused(framed(0x85, Uint8Array.of(0, 0, 1, 2)), "invalidValue", "found: bool is 2, not 0 or 1");
+  assertRefused(framed(0x85, Uint8Array.of(0, 1, 2)), "invalidValue", "found: bool is 2, not 0 or 1");
   assertRefused(
-    framed(0x80, Uint8Array.of(0, 0, 1, 5, 0)),
+    framed(0x80, Uint8Array.of(0, 1, 5, 0)),
     "invalidValue",
     "role: tag 5 is not below 5 (follower, preCandidate, candidate, leader, rejoining)",
   );
@@ -255,7 +255,7 @@ Deno.test("PacketReader.end() says how much of the frame is there", () => {
     return error.message;
   };
   assertEquals(says(12), "incomplete frame: 12 of at least 16 B");
-  assertEquals(says(17), "incomplete frame: 17 of 20 B");
+  assertEquals(says(17), "incomplete frame: 17 of 19 B");
   const reader = new PacketReader();
   reader.end();
   reader.push(PING_FRAME);

@@ -40,6 +40,20 @@ Deno.test("a command is carried out once, and a retry is told its first result",
   assertEquals(fixture.ask("e", submission(0, PUT))?.type, "ErrorResponse");
 });
 
+Deno.test("what is meant for another machine is refused, and stays out of the log", () => {
+  const fixture = new Fixture([1]);
+  fixture.wait(500);
+  const { lastLogIndex } = fixture.replica.view();
+  const subscription = { type: "SubscribeRequest", question: GET } as const;
+  for (const request of [submission(1, PUT), question(GET), question(GET, "leader"), subscription]) {
+    const answer = fixture.ask("a", { ...request, machine: "counter" });
+    assert(answer?.type === "ErrorResponse", request.type);
+    assertEquals([answer.code, answer.outcome, answer.reason], ["badRequest", "notDone", "otherMachine"]);
+  }
+  assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
+  assertEquals(fixture.ask("b", { ...submission(1, PUT), machine: "key-value" })?.type, "SubmitResponse");
+});
+
 Deno.test("what the machine does not understand stays out of the log", () => {
   const fixture = new Fixture([1]);
   fixture.wait(500);

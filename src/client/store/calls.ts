@@ -12,6 +12,7 @@ import {
   ByteReader,
   ByteWriter,
   type Codec,
+  KEY_VALUE_NAME,
   NEWS,
   type News,
   PackraftError,
@@ -28,7 +29,7 @@ import {
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
 import { BadAnswerError, ClientClosedError } from "../errors.ts";
-import type { CallOptions } from "../options.ts";
+import type { CallOptions, MachineCallOptions } from "../options.ts";
 import type { ClientPlatform } from "../platform.ts";
 
 /** One page of a read. */
@@ -116,14 +117,17 @@ export class StoreCalls {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
     const bytes = ARENA.copy(bytesOf(number, schema, fields));
-    const { result, index } = await this.client.submit(bytes, options);
+    const { result, index } = await this.client.submit(bytes, forStore(options));
     return { version: index, result: decoded(ATOMIC_RESULT, result) };
   }
 
   /** Reads several ranges as they are at one moment. */
   async read(read: Read, options?: CallOptions & { readonly isStale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[], count: 0, hasMore: false }));
-    const { answers, appliedIndex } = await this.client.queryOnce(questionOf("read", read), options);
+    const { answers, appliedIndex } = await this.client.queryOnce(
+      questionOf("read", read),
+      forStore(options),
+    );
     for (const answer of answers) {
       const { range, pairs, count, hasMore } = decoded(READ_ANSWER, answer);
       const read = ranges[range];
@@ -140,7 +144,9 @@ export class StoreCalls {
     read: Read,
     options?: CallOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
-    for await (const { answers, appliedIndex } of this.client.answers(questionOf("read", read), options)) {
+    for await (
+      const { answers, appliedIndex } of this.client.answers(questionOf("read", read), forStore(options))
+    ) {
       for (const answer of answers) {
         yield { ...decoded(READ_ANSWER, answer), version: appliedIndex };
       }
@@ -154,14 +160,16 @@ export class StoreCalls {
     watch: Watch,
     options?: CallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Told, void> {
-    for await (const { news, toldUpTo } of this.client.subscribe(questionOf("watch", watch), options)) {
+    for await (
+      const { news, toldUpTo } of this.client.subscribe(questionOf("watch", watch), forStore(options))
+    ) {
       yield { news: news.map((piece) => decoded(NEWS, piece)), toldUpTo };
     }
   }
 
   /** The spaces that exist. */
   async spaces(options?: CallOptions): Promise<SpaceReport[]> {
-    const answers = await this.client.query(questionOf("spaces", {}), options);
+    const answers = await this.client.query(questionOf("spaces", {}), forStore(options));
     return answers.map((answer) => decoded(SPACE_REPORT, answer));
   }
 
@@ -172,16 +180,19 @@ export class StoreCalls {
   }
 }
 
-/** Another state machine takes the store's bytes for its own commands and questions, and answers in its own way. */
+/** Without the name, another state machine would take the store's bytes for its own commands and questions. */
+function forStore<Options extends CallOptions>(
+  options: Options | undefined,
+): Partial<Options> & MachineCallOptions {
+  return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & MachineCallOptions;
+}
+
 function decoded<T>(codec: Codec<T>, answer: Uint8Array): T {
   try {
     return codec.read(new ByteReader(answer));
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
-    throw new BadAnswerError(
-      `the answer is not one of the key-value store (${error.message}); does this cluster run another state machine?`,
-      "noKeys",
-    );
+    throw new BadAnswerError(`the answer is not one of the key-value store (${error.message})`);
   }
 }
 
