@@ -38,6 +38,7 @@ const CALM = {
   hasBegun: true,
   network: CALM_NETWORK,
   faults: NO_FAULTS,
+  ambush: 0,
 };
 
 /** In µs for each event, one for each slice. */

@@ -22,9 +22,15 @@ export async function main(args: readonly string[], io: CliIo): Promise<number> 
   } catch (error) {
     if (error instanceof ClosedPipe) return EXIT_CODES.done;
     const end = endOfError(error);
-    io.err(sentenceOf(end, isGiven("--json", args)));
+    io.err(sentenceOf(end, wantsJson(args)));
     return end.exitCode;
   }
+}
+
+/** Whether a program reads the errors. A node has no `--json`; its error is the last line of its log. */
+function wantsJson(args: readonly string[]): boolean {
+  return isGiven("--json", args) || isGiven("--log=json", args) ||
+    (isGiven("--log", args) && args[args.indexOf("--log") + 1] === "json");
 }
 
 async function run(args: readonly string[], io: CliIo): Promise<number> {
@@ -129,7 +135,7 @@ function ownerOf(option: string): string | undefined {
     optionsOf(command).some(({ name }) => name === option)
   );
   if (owners.length === 0) return undefined;
-  return `it goes with ${owners.map(({ name }) => `drafty ${name}`).join(" and ")}`;
+  return `it goes with ${new Intl.ListFormat("en-GB").format(owners.map(({ name }) => `drafty ${name}`))}`;
 }
 
 /** For "drafty --json client status": refuses options that belong to the command after them. */

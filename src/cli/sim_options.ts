@@ -14,7 +14,7 @@ import { wholeNumber } from "./values.ts";
 
 const DEFAULT_SEEDS = 100;
 /** How many seeds to try for a bug before it counts as a survivor. */
-export const HUNT_SEEDS = 10_000;
+export const HUNT_SEEDS = 1_000;
 const MAX_SEEDS = 10_000_000;
 const MAX_NODES = 7;
 const MAX_JOBS = 256;

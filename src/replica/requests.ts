@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
+import type { ClientResponse, ClientResponseOf, MachineField } from "../../packraft/mod.ts";
 import type { Accepted, RaftEvent, RaftServer, Refused } from "../raft/mod.ts";
 import type { ReplicaRequest, RequestDesk } from "./asked.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
@@ -65,10 +65,6 @@ export class Requests<Asker> {
 
   /** A request of a client, to be answered to the same asker. Its bytes may be written to after this call. */
   handle(asker: Asker, request: ReplicaRequest): void {
-    const { name } = this.#options.store.machine;
-    if ("machine" in request && request.machine !== undefined && request.machine !== name) {
-      return this.#answer(asker, otherMachine(name, request.machine));
-    }
     switch (request.type) {
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();
@@ -93,16 +89,21 @@ export class Requests<Asker> {
       case "ConsoleRequest":
         return this.#answer(asker, noConsole()); // a node that has one answers these itself
       case "SubscribeRequest":
+        if (this.#refusesMachine(asker, request)) return;
         return this.#subscribe(asker, request.question.slice());
       case "UnsubscribeRequest":
         return this.#answer(asker, { type: "UnsubscribeResponse" }); // a node with subscriptions handles it itself
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
-      case "SubmitRequest":
         return this.writes.handle(asker, request);
-      case "GetRequest":
+      case "SubmitRequest":
+        if (this.#refusesMachine(asker, request)) return;
+        return this.writes.handle(asker, request);
       case "QueryRequest":
+        if (this.#refusesMachine(asker, request)) return;
+        return this.reads.handle(asker, request);
+      case "GetRequest":
       case "DataRequest":
         return this.reads.handle(asker, request);
       case "MembersRequest":
@@ -170,6 +171,14 @@ export class Requests<Asker> {
     const news = newsFor(this.#options.store, question);
     if (news instanceof NewsStream) this.#options.subscribed(asker, news);
     else this.#answer(asker, news);
+  }
+
+  /** Refuses bytes that are meant for another state machine: this one would take them for its own. */
+  #refusesMachine(asker: Asker, { machine: wanted }: MachineField): boolean {
+    const { name } = this.#options.store.machine;
+    if (wanted === undefined || wanted === name) return false;
+    this.#answer(asker, otherMachine(name, wanted));
+    return true;
   }
 
   #refusalOfMore(): ClientResponse | undefined {

@@ -63,6 +63,8 @@ export interface Settings {
   readonly safetyMs: number;
   readonly network: NetworkDials;
   readonly faults: FaultRates;
+  /** How likely a new leader is cut off at a bad moment, from 0 to 1. */
+  readonly ambush: number;
   /** Whether nodes know each other by certificates. */
   readonly hasTls: boolean;
   /** How long nodes keep a connection after its last message. */
@@ -168,6 +170,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
     },
     // Drawn separately, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),
+    ambush: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,
     maxAppendBytes: random.pick([64, 1_000, 1_000_000]),

@@ -164,6 +164,7 @@ const CALMING: readonly Calming[] = [
     network.meanDelayMs > CALM_NETWORK.meanDelayMs
       ? { network: { ...network, meanDelayMs: CALM_NETWORK.meanDelayMs } }
       : undefined,
+  ({ ambush }) => ambush > 0 ? { ambush: 0 } : undefined,
   ({ shortWrite }) => shortWrite > 0 ? { shortWrite: 0 } : undefined,
   ({ lingerMs }) => lingerMs === 0 ? { lingerMs: 10_000 } : undefined,
   ({ clients }) => clients > 1 ? { clients: clients - 1 } : undefined,

@@ -14,6 +14,7 @@ import {
   sentenceOfResponse,
 } from "../replica/mod.ts";
 import { type Fault, sentenceOfFault } from "./actions.ts";
+import { Ambush } from "./ambush.ts";
 import { writtenAt } from "./answered_writes.ts";
 import { addressAt, beginningOf } from "./beginnings.ts";
 import { flipBit, type FlipTarget } from "./bit_flips.ts";
@@ -77,6 +78,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   /** How many requests of clients the nodes have read. */
   requestCount = 0;
   readonly #seed: number;
+  readonly #ambush: Ambush;
   readonly #restartRandom: Random;
   readonly #questions: Questions;
   readonly #processRandom: Random;
@@ -102,6 +104,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       this.streams,
       (client) => this.process(client === 0 ? "an operator" : `client ${client}`),
     );
+    this.#ambush = new Ambush(this, new Random(seed, "ambush"));
     this.#restartRandom = new Random(seed, "restarts");
     // One of two clocks is half of them: no majority is right then.
     const liar = settings.nodes < 3 ? 0 : 1 + new Random(seed, "wrong clock").below(settings.nodes);
@@ -228,7 +231,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.trace.say(this.queue.nowMs, () => sentenceOfFault(fault), "fault");
     switch (fault.kind) {
       case "partition":
-        return this.#partition(fault.groups);
+        return this.network.partition(this.nodes, fault.groups);
       case "cut":
         return this.network.cut(fault.from, fault.to);
       case "heal":
@@ -286,6 +289,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   /** Ends all faults for these nodes, starts them, and takes the others down for good. */
   healCore(core: readonly NodeId[]): void {
     this.#restarts = false;
+    this.#ambush.end();
     this.directories.end();
     this.network.heal();
     this.network.dials = CALM_NETWORK;
@@ -298,16 +302,6 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       () => `nodes ${core.join(", ")} are healed, the others stay down`,
       "fault",
     );
-  }
-
-  #partition(groups: readonly (readonly NodeId[])[]): void {
-    for (const from of this.nodes) {
-      for (const to of this.nodes) {
-        if (from === to) continue;
-        if (groups.some((group) => group.includes(from) && group.includes(to))) this.network.mend(from, to);
-        else this.network.cut(from, to);
-      }
-    }
   }
 
   mayForget(node: NodeId): boolean {
@@ -443,5 +437,6 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.trace.mix(this.queue.nowMs, node, 55, event.kind.length);
     const kind = KIND_OF_EVENT[event.kind] ?? "note";
     this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind);
+    this.#ambush.onEvent(node, event);
   }
 }

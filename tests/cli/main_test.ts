@@ -171,6 +171,11 @@ Deno.test({
       err:
         `drafty: ${config}: there is no node 9; its nodes are 1, 2, 3; to add it to a running cluster: drafty client register 9 HOST:PEER:CLIENT, then start it with --join HOST:CLIENT of another node\n`,
     });
+    for (const log of [["--log", "json"], ["--log=json"]]) {
+      const { err } = await run("--node", "9", "--config", config, ...log);
+      const { error, code, exit_code } = JSON.parse(err);
+      assertEquals([`drafty: ${error}\n`, code, exit_code], [absent.err, "nodeWithoutCluster", 3]);
+    }
   },
 });
 

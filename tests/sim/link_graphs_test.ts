@@ -48,6 +48,7 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
     clients: 0,
     keys: 1,
     faults: NO_FAULTS,
+    ambush: 0,
     network: { ...CALM_NETWORK, loss: 0, duplicate: 0, straggle: 0 },
     hasBegun: true,
     shortWrite: 0,

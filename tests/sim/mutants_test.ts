@@ -1,5 +1,5 @@
 /**
- * Every known bug put back: the simulator must notice. Those that need many seeds are run by `deno task mutants`.
+ * Every known bug put back: the simulator must notice.
  */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
 import { hunt } from "../../src/sim/campaign.ts";
@@ -7,14 +7,6 @@ import { mutantNamed, MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { runMutant } from "../../src/sim/mutants/run.ts";
 import { runSeed } from "../../src/sim/run.ts";
 
-/** They wait for a rare meeting of faults: up to a thousand seeds and more. */
-const SLOW: readonly string[] = [
-  "vote-needs-both",
-  "vote-by-length",
-  "counts-old-terms",
-  "commits-old-terms",
-  "removed-counts",
-];
 const MAX_SEEDS = 200;
 
 Deno.test("MUTANTS has at least 25 bugs, each with its own name, what is wrong and where it was found", () => {
@@ -29,10 +21,9 @@ Deno.test("MUTANTS has at least 25 bugs, each with its own name, what is wrong a
 Deno.test("mutantNamed() finds a bug by its name", () => {
   assertEquals(mutantNamed("votes-twice")?.name, "votes-twice");
   assertEquals(mutantNamed("votes-thrice"), undefined);
-  assertEquals(SLOW.filter((name) => mutantNamed(name) === undefined), []);
 });
 
-for (const mutant of MUTANTS.filter(({ name }) => !SLOW.includes(name))) {
+for (const mutant of MUTANTS) {
   Deno.test(`runSeed() notices the bug ${mutant.name}: ${mutant.summary}`, () => {
     const { killed } = hunt(mutant, MAX_SEEDS, (seed, { records }) => runMutant(mutant, seed, records));
     assert(killed !== undefined, `survives ${MAX_SEEDS} seeds`);

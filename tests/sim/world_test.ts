@@ -15,6 +15,7 @@ function newWorld(override: Partial<Settings> = {}, seed = 1): World {
     nodes: 3,
     spares: 0,
     faults: NO_FAULTS,
+    ambush: 0,
     network: CALM_NETWORK,
     ...override,
   });

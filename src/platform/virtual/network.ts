@@ -76,6 +76,17 @@ export class Network {
     this.#cuts.delete(linkOf(from, to));
   }
 
+  /** From now on two of these ends reach each other only if a group has both. */
+  partition(ends: readonly End[], groups: readonly (readonly End[])[]): void {
+    for (const from of ends) {
+      for (const to of ends) {
+        if (from === to) continue;
+        if (groups.some((group) => group.includes(from) && group.includes(to))) this.mend(from, to);
+        else this.cut(from, to);
+      }
+    }
+  }
+
   isCut(from: End, to: End): boolean {
     return this.#cuts.has(linkOf(from, to));
   }

@@ -87,7 +87,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "rejoins-in-the-newest-term": { scenario: "vote-before-a-move", breaks: "one-vote-per-term" },
   "old-configuration-used": { scenario: "remove-in-partition", breaks: "expectation" },
   "stale-life-counts": { scenario: "word-of-an-earlier-life", breaks: "expectation" },
-  "removed-counts": { scenario: "learner-counts-for-nothing", breaks: "expectation" },
+  "removed-counts": { scenario: "removed-counts-for-nothing", breaks: "linearizability" },
   "ages-from-handling": { scenario: "late-append", breaks: "reads-say-how-old" },
   "ages-unconfirmed": { scenario: "deposed-leader-write", breaks: "reads-say-how-old" },
   "leader-calls-itself-current": { scenario: "deposed-leader-write", breaks: "reads-say-how-old" },

@@ -52,8 +52,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "removed-counts",
     summary: "votes and confirmations of servers that are no members any more count",
     origin: "redisraft #17",
-    rules: { counts: () => true },
-    settings: CHURN,
+    rules: { counts: (role) => role !== "learner" },
+    scenario: "removed-counts-for-nothing",
   },
   {
     name: "promoted-too-early",

@@ -15,18 +15,23 @@ export const BUSY_CLIENTS = {
   maxInflightAppends: 4,
 } as const satisfies SettingsOverride;
 
-/**
- * The occasion of Figure 8: a leader with a tail of an earlier term, which it replicates entry by entry over a slow
- * network, and no time to come to an entry of its own term before it is cut off again.
- */
-export const FIGURE_8: SettingsOverride = {
+/** Each new leader is cut off at a bad moment, and nothing else goes wrong. So logs get tails of different terms. */
+export const AMBUSHES = {
   ...BUSY_CLIENTS,
   nodes: 3,
-  safetyMs: 30_000,
+  clients: 2,
+  thinkMs: 200,
+  safetyMs: 20_000,
+  ambush: 1,
+  network: { meanDelayMs: 2, loss: 0 },
+  faults: NO_FAULTS,
+} as const satisfies SettingsOverride;
+
+/** The occasion of Figure 8: a leader replicates a tail of an earlier term entry by entry, and is cut off in the middle. */
+export const FIGURE_8: SettingsOverride = {
+  ...AMBUSHES,
   maxAppendBytes: 1,
   maxInflightAppends: 1,
   heartbeatMs: 50,
   electionTimeoutMs: { min: 300, max: 600 },
-  network: { meanDelayMs: 40, loss: 0.2, duplicate: 0, straggle: 0 },
-  faults: { ...NO_FAULTS, partition: 90, kill: 60 },
 };

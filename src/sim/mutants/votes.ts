@@ -4,7 +4,7 @@
  * @module
  */
 import type { Mutant } from "../mutant.ts";
-import { BUSY_CLIENTS } from "./occasions.ts";
+import { AMBUSHES } from "./occasions.ts";
 
 export const VOTE_MUTANTS: readonly Mutant[] = [
   {
@@ -46,12 +46,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     },
     // The last two nodes are one that led alone, with a long tail, and one that led later but not for long: neither
     // may win. They must be apart when all is healed, for the later leader would bring the other up to date.
-    settings: {
-      ...BUSY_CLIENTS,
-      nodes: 3,
-      safetyMs: 12_000,
-      faults: { partition: 60, kill: 30, oneWay: 20, powerCut: 20 },
-    },
+    settings: AMBUSHES,
   },
   {
     name: "vote-ignores-log",
@@ -65,12 +60,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     origin: "chelseatroy #26",
     rules: { isUpToDate: (candidate, own) => candidate.lastLogIndex >= own.lastLogIndex },
     // A leader without followers collects a long tail, and then beats one that has committed less.
-    settings: {
-      ...BUSY_CLIENTS,
-      nodes: 3,
-      safetyMs: 20_000,
-      faults: { partition: 60, kill: 20, oneWay: 20 },
-    },
+    settings: AMBUSHES,
   },
   {
     name: "vote-carried-over",
@@ -104,6 +94,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
       safetyMs: 20_000,
       heartbeatMs: 50,
       electionTimeoutMs: { min: 300, max: 330 },
+      ambush: 1,
       maxInflightAppends: 4,
       network: {
         meanDelayMs: 20,

@@ -226,6 +226,27 @@ export const MEMBER_SCENARIOS = [
     c.expectSame("leader and term", [c.leader, c.term(1)], [1, term]);
   }),
 
+  scenario("removed-counts-for-nothing", {
+    nodes: 4,
+    says: "a node that was removed, and does not know it yet, helps no leader to a majority",
+    source: "thesis §4.2",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "old");
+    // It gets no entries, and so the leader goes on trying to tell it that it was removed.
+    const entries = c.drop((message, _from, to) => hasEntries(message) && to === 4);
+    c.members.remove(4);
+    c.isolateFrom([2, 3], [1, 4]);
+    c.elect(2);
+    c.put("x", "new", { at: 2 });
+    const read = c.beginGet("x", { at: 1 });
+    c.advance(1_000);
+    c.expect("node 1 leads no more, for node 4 is no majority with it", c.role(1) !== "leader", read.answer);
+    entries.end();
+    c.heal();
+    c.expectSame("x", c.get("x"), "new");
+  }),
+
   scenario("removed-leader", {
     nodes: 3,
     says: "a leader that is removed leads until that is committed, then another leads at once",
