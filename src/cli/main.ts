@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { listOf } from "../explanation/phrases.ts";
 import { VERSION } from "../version.ts";
 import { isGiven, parseArguments } from "./arguments.ts";
 import { CLIENT_COMMANDS } from "./client_commands.ts";
@@ -135,7 +136,7 @@ function ownerOf(option: string): string | undefined {
     optionsOf(command).some(({ name }) => name === option)
   );
   if (owners.length === 0) return undefined;
-  return `it goes with ${new Intl.ListFormat("en-GB").format(owners.map(({ name }) => `drafty ${name}`))}`;
+  return `it goes with ${listOf(owners.map(({ name }) => `drafty ${name}`))}`;
 }
 
 /** For "drafty --json client status": refuses options that belong to the command after them. */

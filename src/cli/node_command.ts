@@ -51,7 +51,10 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
       tokenFile: given.values.get("token-file"),
     });
     const end = error && endOfError(error);
-    log(`node ${node} ends: ${end?.message ?? reason}`, { level: end === undefined ? "info" : "error" });
+    log(
+      `node ${node} ends: ${end?.message ?? reason}`,
+      end && { level: "error", fields: { code: end.code, exit_code: end.exitCode } },
+    );
     return end?.exitCode ?? EXIT_CODES.done;
   } finally {
     await lines.written(LAST_LINES_MS);

@@ -240,9 +240,11 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
         ? "begins: no node of the cluster has a past"
         : `takes part again, from term ${event.term} on`;
     case "rejoinImpossible":
-      return `${whyRejoining(event.recall)}, and ${
-        nodeList(event.without)
-      } cannot help: too few nodes remember everything`;
+      return event.without.length === 0
+        ? `${whyRejoining(event.recall)}, and there is no other node to ask`
+        : `${whyRejoining(event.recall)}, and ${
+          nodeList(event.without)
+        } cannot help: too few nodes remember everything`;
     case "superseded":
       return `hears from node ${event.saidBy} that it has forgotten something: its directory is an earlier one`;
     case "forgetful":

@@ -3,11 +3,13 @@ import { assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
+import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 
 browserTest(
   "a click-through: who leads, what is stored, what changes, and another leader",
   async (browser) => {
-    await using cluster = new HttpCluster(3);
+    // A transfer gets one election timeout, and a browser can keep the machine busy for longer than the usual one.
+    await using cluster = new HttpCluster(3, "election_timeout_ms = [2000, 2500]");
     await Promise.all([1, 2, 3].map((node) => cluster.start(node)));
     const servers = cluster.config.nodes.map(({ clientPort }) => `127.0.0.1:${clientPort}`).join(",");
     await using store = await connect(servers);
@@ -24,10 +26,11 @@ browserTest(
     await page.getByText("Nothing has changed since.").waitFor();
     // The watch begins a moment after the box was ticked.
     const changed = page.getByRole("listitem").filter({ hasText: "colour red" });
-    while (await changed.count() === 0) {
+    await eventually("the page to show a change", PATIENCE_MS, async () => {
       await store.put("colour", "red");
       await page.waitForTimeout(200);
-    }
+      return await changed.count() > 0;
+    });
 
     await page.getByRole("button", { name: /Database shop/ }).click();
     await page.getByRole("row", { name: /users.*1.*ada/ }).waitFor();

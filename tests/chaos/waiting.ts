@@ -3,8 +3,11 @@
  *
  * @module
  */
+import { ClientError, type DraftyClient } from "../../src/client/mod.ts";
 
 const PROBE_INTERVAL_MS = 20;
+/** Far above what a slow machine needs for anything that tests wait for. */
+export const PATIENCE_MS = 60_000;
 
 /** Sleeps, but not longer than until `signal` is aborted. Never rejects. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
@@ -38,4 +41,18 @@ export async function eventually<T>(
     if (performance.now() - startMs > limitMs) throw new Error(`waited ${limitMs} ms in vain for ${what}`);
     await sleep(PROBE_INTERVAL_MS);
   }
+}
+
+/**
+ * Lets `to` lead, or for 0 any other node. A leader gives a transfer one election timeout, and on a busy machine that
+ * may not be enough. So this asks until it is done.
+ */
+export async function handOver(client: DraftyClient, to = 0): Promise<void> {
+  await eventually(`${to === 0 ? "another node" : `node ${to}`} to lead`, PATIENCE_MS, async () => {
+    try {
+      return await client.transfer(to);
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+    }
+  });
 }

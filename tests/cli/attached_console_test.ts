@@ -2,6 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
+import { killAll, processTree } from "../../src/cli/process_tree.ts";
 import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
@@ -82,7 +83,10 @@ class NodeTerminal implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.client.close();
+    // If the test has failed, the node still runs. To wait for it would hide the failure for ever.
+    const limit = setTimeout(async () => killAll(await processTree(this.#terminal.pid), "SIGKILL"), 10_000);
     await this.#terminal.status;
+    clearTimeout(limit);
     await this.#keys.close().catch(() => {});
     await this.#reading;
     Deno.removeSync(this.#folder, { recursive: true });

@@ -154,11 +154,13 @@ signalTest("a node whose files may not grow refuses writes, and lives on", isAll
   // The program that runs it would be ended too, by the files of its cache.
   await using node = new Node(["sh", "-c", `ulimit -f 512; trap '' XFSZ; exec "$@"`, "sh"]);
   await node.until(/ to leader/);
-  using client = new DraftyClient({ servers: [node.server], timeoutMs: 1_000 });
+  using client = new DraftyClient({ servers: [node.server], timeoutMs: 60_000 });
   const value = new Uint8Array(60_000);
-  await assertRejects(async () => {
-    for (let i = 0; i < 10; i++) await client.put(`key ${i}`, value);
-  }, OutcomeUnknownError);
+  await client.put("key 0", value);
+  await assertRejects(
+    () => client.put("too much", new Uint8Array(600_000), { timeoutMs: 1_000 }),
+    OutcomeUnknownError,
+  );
   await node.until(/has no room on its disk/);
   assertEquals((await client.get("key 0"))?.length, value.length);
   await node.signal("SIGTERM");

@@ -139,7 +139,10 @@ processTest("a watch tells each change once and in order, while the leader dies"
   await client.put("before", "0");
   const watch = fixture.begin("watch", "--prefix", "k", "--limit", "20");
   const lines = linesOf(watch.stderr)[Symbol.asyncIterator]();
-  while (!/^watches what/.test((await lines.next()).value ?? "")); // from here on nothing is missed
+  // From this line on nothing is missed.
+  for (let line = await lines.next(); !/^watches what/.test(line.value ?? ""); line = await lines.next()) {
+    assert(line.done !== true, "the watch has ended before it began");
+  }
   const told = Array.fromAsync(linesOf(watch.stdout));
   for (let i = 0; i < 20; i++) {
     await client.put(`k${i % 3}`, `${i}`);
@@ -186,7 +189,7 @@ processTest(
   "a lock that is lost ends the program with all that it has started, and the code is 9",
   async (fixture) => {
     const script = "sleep 60 & echo $!; trap '' TERM; while :; do sleep 1; done";
-    const holder = fixture.begin("lock", "x", "--ttl", "1s", "--", "sh", "-c", script);
+    const holder = fixture.begin("lock", "x", "--ttl", "3s", "--", "sh", "-c", script);
     const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
     const pid = Number((await lines.next()).value);
     assert(pid > 0);

@@ -8,8 +8,8 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { eventually, handOver, PATIENCE_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
-import { pause } from "../node/loopback.ts";
 import { END, INTERVAL, type Scrape, seriesOf } from "./scrapes.ts";
 
 const RULES = new URL("../../deploy/alerts.yml", import.meta.url).pathname;
@@ -52,13 +52,12 @@ class WatchedCluster extends HttpCluster {
 
   /** Waits until a node says so, and takes that as the next scrape. */
   async scrapeWhen(pattern: RegExp): Promise<void> {
-    for (;;) {
+    await eventually(`a node to say ${pattern}`, PATIENCE_MS, async () => {
       await this.scrape();
       const texts = [...this.scrapes.at(-1)?.values() ?? []];
-      if (texts.some((text) => text !== undefined && pattern.test(text))) return;
+      if (texts.some((text) => text !== undefined && pattern.test(text))) return true;
       this.scrapes.pop();
-      await pause(20);
-    }
+    });
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
@@ -146,7 +145,7 @@ testOnProcesses("a follower that is gone is a ticket; when a majority is, somebo
 testOnProcesses("a leader that changes again and again", async () => {
   await using cluster = await WatchedCluster.begin(3);
   for (let i = 0; i < 5; i++) {
-    await cluster.client.transfer();
+    await handOver(cluster.client);
     await cluster.client.put("colour", `${i}`);
     await cluster.scrape();
   }

@@ -42,6 +42,7 @@ testOnProcesses(
     await withCluster({ storage: STORAGE }, async (cluster) => {
       for (const kind of ["log-", "snapshot-"]) {
         await fill(cluster, 120);
+        await cluster.waitForEqualApplied();
         const id = await someFollower(cluster);
         const directory = `${cluster.dataDirectory}/${id}`;
         if (kind === "snapshot-") {

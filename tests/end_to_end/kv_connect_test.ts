@@ -9,7 +9,7 @@
 import { assertEquals, assertGreater } from "@std/assert";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
-import { sleep } from "../chaos/waiting.ts";
+import { handOver, sleep } from "../chaos/waiting.ts";
 import { fileOf, run, runInDeno, suiteInDeno, suiteInNode } from "../gateways/kv_clients.ts";
 
 const KILLS = 3;
@@ -168,7 +168,7 @@ async function leaderBeside(cluster: TestCluster, node: number): Promise<number>
     const leader = await cluster.waitForLeader();
     if (leader !== node) return leader;
     using client = cluster.client();
-    await client.transfer(node === 3 ? 1 : 3);
+    await handOver(client);
   }
 }
 

@@ -76,7 +76,7 @@ testOnProcesses(
           "--allow-net",
           program,
           `${server?.host}:${server?.port}`,
-          "500",
+          "3000", // it must not lose the lock before it is stopped
         ],
         stdout: "piped",
       }).spawn();

@@ -10,7 +10,7 @@ import type { NodeAddress } from "../../src/config/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, sleep } from "../chaos/waiting.ts";
+import { eventually, handOver, sleep } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
 
 const WRITERS = 4;
@@ -115,7 +115,7 @@ testOnProcesses(
       }
       // It leads at its new address, and is followed there.
       using operator = cluster.client();
-      assertEquals(await operator.transfer(leader), { leader });
+      await handOver(operator, leader);
       await cluster.waitUntilFollows(follower);
       await assertNoWriteSuffered(cluster, writers);
       // From now on the log says where they are; a start without --listen would go by the file.

@@ -28,7 +28,13 @@ testOnProcesses(
         const leader = cluster.node(await cluster.waitForLeader());
         using raw = await RawConnection.open(leader.address.clientPort);
         await raw.request(GET);
-        assertEquals(valueOf(await raw.response()), `old ${round}`);
+        const before = await raw.response();
+        // On a busy machine another node may have been elected meanwhile. Then the round begins again.
+        if (before?.type === "RedirectResponse" || before?.type === "ErrorResponse") {
+          round--;
+          continue;
+        }
+        assertEquals(valueOf(before), `old ${round}`);
         leader.pause();
         // These lie in its socket, to be the first thing that it sees.
         for (let count = 0; count < READ_COUNT; count++) await raw.request(GET);

@@ -8,7 +8,7 @@ import { ClientError } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
-import { sleep } from "../chaos/waiting.ts";
+import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);
@@ -43,7 +43,7 @@ testOnProcesses(
 /** Resolves to what was acknowledged before the lights went out. */
 async function killAllAmidWrites(cluster: TestCluster, round: number): Promise<Acknowledged[]> {
   const acknowledged: Acknowledged[] = [];
-  using client = cluster.client({ timeoutMs: 1_000 });
+  using client = cluster.client({ timeoutMs: PATIENCE_MS });
   const writers = Array.from({ length: WRITER_COUNT }, async (_, writer) => {
     try {
       for (let count = 1;; count++) {
@@ -53,6 +53,7 @@ async function killAllAmidWrites(cluster: TestCluster, round: number): Promise<A
       if (!(error instanceof ClientError)) throw error; // the nodes are dead
     }
   });
+  await eventually("a write to be acknowledged", PATIENCE_MS, () => acknowledged.length > 0);
   await sleep(WRITING_MS);
   await cluster.killAll();
   client.close();

@@ -115,6 +115,7 @@ testOnProcesses(
   "a prompt on a terminal outlives the leader, says who leads then, and remembers what was typed",
   async () => {
     await withCluster({}, async (cluster) => {
+      await cluster.waitForEqualApplied();
       await using prompt = new Prompt(cluster, SCRIPT);
       await prompt.until(/connected to nodes 1, 2 and 3; node \d leads/);
       await prompt.type("set motto slow is smooth\r");

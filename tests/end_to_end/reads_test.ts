@@ -7,6 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
+import { PATIENCE_MS } from "../chaos/waiting.ts";
 
 const decoder = new TextDecoder();
 
@@ -41,14 +42,14 @@ testOnProcesses("a follower that is cut off serves stale reads only, and says ho
     using reader = new DraftyClient({
       servers: [{ host, port: clientPort }],
       readFrom: "any",
-      timeoutMs: 1_000,
+      timeoutMs: PATIENCE_MS,
     });
     const fresh = await reader.getStale("key");
     assertEquals(decoder.decode(fresh.value), "old");
     assert(fresh.ageMs !== undefined);
     const alive = cluster.nodes.find(({ id }) => id === leader);
     await Promise.all([...others, ...(alive === undefined ? [] : [alive])].map((node) => node.kill()));
-    await assertRejects(() => reader.get("key"));
+    await assertRejects(() => reader.get("key", { timeoutMs: 1_000 }));
     const stale = await reader.getStale("key");
     assertEquals(decoder.decode(stale.value), "old");
     assert(stale.ageMs !== undefined && stale.ageMs >= 900 && stale.ageMs > fresh.ageMs, `${stale.ageMs}`);

@@ -23,14 +23,15 @@ export class HttpCluster implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-http-" });
   readonly #running = new Map<number, RunningNode>();
 
-  constructor(nodeCount: number) {
+  /** @param settings further lines for the table `[cluster]` */
+  constructor(nodeCount: number, settings = "") {
     const ports = freePorts(HOST, 3 * nodeCount);
     const nodes = Array.from({ length: nodeCount }, (_, at) => {
       const [peer, client, http] = ports.slice(3 * at);
       return `[[nodes]]\nid = ${at + 1}\nhost = "${HOST}"\n` +
         `peer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
     });
-    this.config = parseClusterConfig(`[cluster]\nid = "sight"\n${nodes.join("")}`, "the test");
+    this.config = parseClusterConfig(`[cluster]\nid = "sight"\n${settings}\n${nodes.join("")}`, "the test");
   }
 
   get servers(): { readonly host: string; readonly port: number }[] {

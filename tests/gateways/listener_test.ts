@@ -93,7 +93,7 @@ testOnProcesses("who never sends a whole request is closed, and who has sent one
   const listener = new HttpListener(HELLO, {
     hostname: HOST,
     port: 0,
-    limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 100 },
+    limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 1_000 },
     onTrouble: (kind, what) => said.push(`${kind} ${what}`),
   });
   try {

@@ -13,7 +13,7 @@ import { databaseIdOf } from "../../src/gateways/kv_connect/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { pause } from "../node/loopback.ts";
+import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 
 const HOST = "127.0.0.1";
@@ -168,7 +168,11 @@ testOnProcesses("a token that is taken back ends what was begun with it", async 
   // What others could read, or nobody can understand, takes nothing away.
   const count = cluster.lines.length;
   await cluster.allow({ ...WRITER, name: "" });
-  while (!cluster.lines.slice(count).some((line) => line.includes("the tokens of before"))) await pause(50);
+  await eventually(
+    "the node to keep its tokens",
+    PATIENCE_MS,
+    () => cluster.lines.slice(count).some((line) => line.includes("the tokens of before")),
+  );
   await writer.put("a", "d");
   for (const { token } of [WRITER, READER]) assertEquals(cluster.lines.join("\n").includes(token), false);
   assertStringIncludes(cluster.lines.join("\n"), "the rights of report have changed");
