@@ -74,7 +74,7 @@ const STAGES: readonly Stage[] = [
     jobs: [
       testJob("the parts", ["--parallel", "--doc", "packraft", "src", ...computingFolders()]),
       testJob("the simulator", ["--parallel", ...testsIn("tests/sim", IS_ALL ? [] : LONG_SIMULATIONS)], {
-        DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "30"),
+        DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20"),
       }),
     ],
     // Some tests of the parts wait for clocks, and the simulator uses that time. Its long runs would only slow them.

@@ -156,7 +156,7 @@ function requireText(args: readonly string[]): void {
   const broken = args.find((arg) => arg.includes("\ufffd"));
   if (broken === undefined) return;
   const hint = args.includes("client")
-    ? "give the value on standard input (drafty client put K -) or from a file (--from FILE)"
+    ? "give a key as text, and a value on standard input (drafty client put K -) or from a file (--from FILE)"
     : "give text";
   throw new UsageError(`"${broken}" holds bytes that are no UTF-8 text; ${hint}`);
 }

@@ -163,8 +163,8 @@ function listed(operations: readonly Operation[]): string[] {
 function sentenceOf(operation: Operation): string {
   const { client, invokedAt, returnedAt } = operation;
   const span = returnedAt === undefined
-    ? `called at ${invokedAt}, not answered`
-    : `called at ${invokedAt}, answered at ${returnedAt}`;
+    ? `called at step ${invokedAt}, not answered`
+    : `called at step ${invokedAt}, answered at step ${returnedAt}`;
   return `client ${client} ${deedOf(operation)} (${span})`;
 }
 

@@ -43,6 +43,7 @@ export class StageMembers {
       this.#world.operator.change({ kind: "deregister", id: node }, ended);
     });
     if (answer.type !== "MembersResponse") throw new Violation("expectation", `node ${node} was not removed`);
+    this.#world.trace.say(this.#world.queue.nowMs, () => `node ${node} is removed from the cluster`, "fault");
   }
 
   /** Starts a node at another address, and tells the others. */

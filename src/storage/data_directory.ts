@@ -168,6 +168,7 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
       `data directory ${path} is ${what}: name a directory, or one to be made`,
     );
   }
+  if (kind === "nothing") refuseFileAbove(fileSystem, path);
   // Even if it exists: the process that made it may have been killed before it synced the parent.
   fileSystem.makeDirectory(path);
   const mode = fileSystem.modeOf(path);
@@ -175,6 +176,20 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
     throw new DataDirectoryError(
       path,
       `data directory ${path} has mode 0${mode.toString(8)}, which lets other users in: chmod 700 ${path}`,
+    );
+  }
+}
+
+/** Looks no further up than the first thing that is there: a node may not be allowed to see more. */
+function refuseFileAbove(fileSystem: FileSystem, path: string): void {
+  for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
+    const above = path.slice(0, end);
+    const kind = fileSystem.kindOf(above);
+    if (kind === "nothing") continue;
+    if (kind !== "file") return;
+    throw new DataDirectoryError(
+      path,
+      `data directory ${path} cannot be made, because ${above} is a file: name a directory, or one to be made`,
     );
   }
 }

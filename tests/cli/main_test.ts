@@ -121,7 +121,7 @@ const MISTAKES: readonly (readonly [args: string, exitCode: number, line: string
   [
     "client put k caf\ufffd",
     2,
-    '"caf\ufffd" holds bytes that are no UTF-8 text; give the value on standard input (drafty client put K -) or from a file (--from FILE)',
+    '"caf\ufffd" holds bytes that are no UTF-8 text; give a key as text, and a value on standard input (drafty client put K -) or from a file (--from FILE)',
   ],
   [
     "client --server 127.0.0.1:1 get -- --x --y",
@@ -171,6 +171,8 @@ Deno.test({
       err:
         `drafty: ${config}: there is no node 9; its nodes are 1, 2, 3; to add it to a running cluster: drafty client register 9 HOST:PEER:CLIENT, then start it with --join HOST:CLIENT of another node\n`,
     });
+    const belowFile = await run("log", `${config}/1`);
+    assertStringIncludes(belowFile.err, "is not there");
     for (const log of [["--log", "json"], ["--log=json"]]) {
       const { err } = await run("--node", "9", "--config", config, ...log);
       const { error, code, exit_code } = JSON.parse(err);

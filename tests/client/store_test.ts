@@ -135,6 +135,11 @@ storeTest(
   },
 );
 
+storeTest("a key in the place of what to watch is refused with what would be right", (client) => {
+  assertThrows(() => client.watch("a" as never), RequestError, "give { keys }");
+  return Promise.resolve();
+});
+
 storeTest("several ranges are read at one moment", async (client) => {
   await client.atomic().set("a/1", "x").set("b/1", "y").set("b/2", "z").commit();
   const { version, ranges } = await client.snapshot([{ prefix: "b/" }, { prefix: "c/" }, { prefix: "a/" }]);

@@ -156,13 +156,13 @@ Deno.test("checkLinearizability() explains a violation by the first answer that 
     [
       'no order of the operations on key "k" explains what the clients saw',
       "This answer does not fit:",
-      '  client 3 got "a" (called at 7, answered at 8)',
+      '  client 3 got "a" (called at step 7, answered at step 8)',
       "All answers before it fit this order, which began with the key missing:",
-      '  client 1 put "a" (called at 1, answered at 2)',
-      '  client 2 put "b" (called at 3, not answered)',
-      '  client 3 got "b" (called at 5, answered at 6)',
+      '  client 1 put "a" (called at step 1, answered at step 2)',
+      '  client 2 put "b" (called at step 3, not answered)',
+      '  client 3 got "b" (called at step 5, answered at step 6)',
       "Also under way, but no help:",
-      '  client 1 put "c" (called at 4, not answered)',
+      '  client 1 put "c" (called at step 4, not answered)',
     ].join("\n"),
   );
 });

@@ -71,7 +71,7 @@ Deno.test("storyOf() tells of clients only where a promise to them is broken", (
 Deno.test("storyOf() ends with the answer that does not fit, and not with what came after", () => {
   const detail =
     'no order of the operations on key "k" explains what the clients saw\nThis answer does not fit:\n' +
-    '  client 2 got "old" (called at 5, answered at 6)';
+    '  client 2 got "old" (called at step 5, answered at step 6)';
   const answer = ["client", 'node 1 to client 2: the value is "old" (asked to get "k")'] as const;
   const later = ["client", 'node 1 to client 3: the value is "new" (asked to get "k")'] as const;
   assertEquals(toldOf({ invariant: "linearizability", detail, atMs: 9 }, answer, later), [answer[1]]);

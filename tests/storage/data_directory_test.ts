@@ -356,6 +356,9 @@ Deno.test("DataDirectory.open() refuses a path that is a file", () => {
   disk.makeDirectory("");
   write(disk, "d", new Uint8Array(1));
   assertMatch(refusal(disk).message, /data directory d is a file: name a directory/);
+  const open = () =>
+    DataDirectory.open(disk, "d/x/1", IDENTITY, { drawId: () => DIRECTORY_ID }, new PagesState());
+  assertThrows(open, StorageError, "data directory d/x/1 cannot be made, because d is a file");
 });
 
 Deno.test("DataDirectory.open() tells what the system denies from what the disk fails", () => {

@@ -11,7 +11,7 @@ import {
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
 import { BadAnswerError, RequestError } from "../errors.ts";
-import type { CallOptions } from "../options.ts";
+import { type CallOptions, kindOf } from "../options.ts";
 import { AtomicOperation, LIFETIME, type Lifetime } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
@@ -181,7 +181,12 @@ export class DraftyStore implements AsyncDisposable {
    * Every change after a version, or from the moment at which the loop begins. The changes come in order and each comes
    * once, even when nodes fail. Fails with a `HistoryGoneError` if the nodes no longer keep the next change.
    */
-  watch({ keys = [], ...selector }: Watched = {}, { after, signal }: WatchOptions = {}): ChangeWatch {
+  watch(watched: Watched = {}, { after, signal }: WatchOptions = {}): ChangeWatch {
+    const kind = kindOf(watched);
+    if (kind !== "an object") {
+      throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { from, before }`);
+    }
+    const { keys = [], ...selector } = watched;
     const isRange = Object.values(selector).some((bound) => bound !== undefined);
     const watch = {
       space: this.space,
