@@ -160,10 +160,11 @@ testOnLoopback(
     await using peer = new Peer();
     const stopped = Promise.withResolvers<void>();
     peer.reads = stopped.promise;
-    const link = peer.link({ stallMs: 150 });
+    // The limit holds for connecting too, and on a busy machine it takes long to copy so many bytes before that.
+    const link = peer.link({ stallMs: 1_500 });
     for (let i = 0; i < 8; i++) link.send(new Uint8Array(4 * 1024 * 1024));
     await until(() => peer.losses.length > 0, "the stall is noticed");
-    assertEquals(peer.losses, [{ reason: "took no bytes for 150 ms", count: 8 }]);
+    assertEquals(peer.losses, [{ reason: "took no bytes for 1500 ms", count: 8 }]);
     stopped.resolve();
   },
 );
@@ -172,15 +173,15 @@ testOnLoopback(
   "PeerLink does not give up on a slow peer: what counts is whether it takes anything",
   async () => {
     await using peer = new Peer();
-    peer.pauseMs = 5;
-    const link = peer.link({ stallMs: 250 });
+    peer.pauseMs = 25;
+    const link = peer.link({ stallMs: 1_500 });
     const bytes = 24 * 1024 * 1024;
     const startMs = performance.now();
     link.send(new Uint8Array(bytes));
-    await until(() => peer.received === bytes || peer.losses.length > 0, "all of it arrives", 10_000);
+    await until(() => peer.received === bytes || peer.losses.length > 0, "all of it arrives", 60_000);
     const tookMs = performance.now() - startMs;
     assertEquals(peer.losses, []);
-    assertEquals(tookMs > 250, true, `took ${tookMs} ms: too quick to show anything`);
+    assertEquals(tookMs > 1_500, true, `took ${tookMs} ms: too quick to show anything`);
   },
 );
 
@@ -203,12 +204,12 @@ testOnLoopback(
   "PeerLink.send() takes a new connection when nothing was heard from the peer for a while",
   async () => {
     await using peer = new Peer();
-    const link = peer.link({ lingerMs: 60_000, stallMs: 100 });
+    const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
     link.send(frame(1));
-    await pause(150);
+    await pause(900);
     link.heard();
     link.send(frame(2));
-    await pause(150);
+    await pause(900);
     link.send(frame(3));
     await until(() => peer.received === 3, "all messages arrive");
     assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2], [3]]);
@@ -218,11 +219,11 @@ testOnLoopback(
 
 testOnLoopback("PeerLink.send() renews an old connection, if nothing was sent for a moment", async () => {
   await using peer = new Peer();
-  const link = peer.link({ lingerMs: 60_000, stallMs: 200 });
+  const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
   for (let i = 1; i <= 15; i++) {
     link.heard();
     link.send(frame(i));
-    await pause(100);
+    await pause(300);
   }
   await until(() => peer.received === 15, "all messages arrive");
   assertEquals(

@@ -20,7 +20,8 @@ export const LENIENT_VOTERS: Mutant = {
   summary: "a candidate may lack the last entry of the voter",
   origin: "this test",
   rules: { isUpToDate: (candidate, own) => candidate.lastLogIndex + 1 >= own.lastLogIndex },
-  settings: { nodes: 3, spares: 0, faults: { kill: 20, partition: 20, powerCut: 10 } },
+  // Without an ambush, so that the failure needs faults of the plan.
+  settings: { nodes: 3, spares: 0, ambush: 0, faults: { kill: 20, partition: 20, powerCut: 10 } },
 };
 
 interface Failing {
