@@ -25,8 +25,22 @@ const LONG_SIMULATIONS = [
   "sim_jobs_test.ts",
   "story_test.ts",
 ];
-/** They start many nodes one after the other. */
-const LONG_WAITS = ["bench_command_test.ts", "making_test.ts", "offline_test.ts"];
+/** Thousands of broken frames and of crashes, and waits for certificates and for a process. */
+const LONG_PARTS = [
+  "tests/client/tls_test.ts",
+  "tests/packraft/fuzz_test.ts",
+  "tests/storage/history_test.ts",
+  "tests/tidy/test_lanes_test.ts",
+];
+/** They start many nodes one after the other, or wait for many time limits. */
+const LONG_WAITS = [
+  "bench_command_test.ts",
+  "explain_test.ts",
+  "making_test.ts",
+  "offline_test.ts",
+  "peer_link_test.ts",
+  "store_commands_test.ts",
+];
 /** The classroom is one-shot in any case; the others are not about messages between nodes. */
 const NOT_ONE_SHOT = [
   "alerts_test.ts",
@@ -72,7 +86,14 @@ const STAGES: readonly Stage[] = [
   {
     name: "the parts, and the simulator",
     jobs: [
-      testJob("the parts", ["--parallel", "--doc", "packraft", "src", ...computingFolders()]),
+      testJob("the parts", [
+        "--parallel",
+        "--doc",
+        ...(IS_ALL ? [] : [`--ignore=${LONG_PARTS.join()}`]),
+        "packraft",
+        "src",
+        ...computingFolders(),
+      ]),
       testJob("the simulator", ["--parallel", ...testsIn("tests/sim", IS_ALL ? [] : LONG_SIMULATIONS)], {
         DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20"),
       }),
