@@ -35,7 +35,9 @@ const LONG_PARTS = [
 /** They start many nodes one after the other, or wait for many time limits. */
 const LONG_WAITS = [
   "bench_command_test.ts",
+  "end_to_end_test.ts",
   "explain_test.ts",
+  "listen_test.ts",
   "making_test.ts",
   "offline_test.ts",
   "peer_link_test.ts",
