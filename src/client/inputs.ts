@@ -38,12 +38,16 @@ export function checkedBytes(what: string, data: Uint8Array | string, maxBytes: 
   return bytes;
 }
 
+/** The name that was checked last. A program names the same machine in each call. */
+let lastMachine: MachineField = {};
+
 /** The field of a request that names this state machine; none for any. */
 export function checkedMachine(machine: string | undefined): MachineField {
   if (machine === undefined) return {};
+  if (machine === lastMachine.machine) return lastMachine;
   if (typeof machine !== "string") throw new RequestError(`machine is ${kindOf(machine)}; give its name`);
   checkedBytes("machine", machine, MAX_MACHINE_NAME_BYTES);
-  return { machine };
+  return lastMachine = { machine };
 }
 
 /** A line for the console of a node. */

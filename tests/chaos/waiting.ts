@@ -47,8 +47,8 @@ export async function eventually<T>(
  * Lets `to` lead, or for 0 any other node. A leader gives a transfer one election timeout, and on a busy machine that
  * may not be enough. So this asks until it is done.
  */
-export async function handOver(client: DraftyClient, to = 0): Promise<void> {
-  await eventually(`${to === 0 ? "another node" : `node ${to}`} to lead`, PATIENCE_MS, async () => {
+export async function handOver(client: DraftyClient, to = 0): Promise<{ leader: number }> {
+  return await eventually(`${to === 0 ? "another node" : `node ${to}`} to lead`, PATIENCE_MS, async () => {
     try {
       return await client.transfer(to);
     } catch (error) {

@@ -115,7 +115,7 @@ testOnProcesses(
       }
       // It leads at its new address, and is followed there.
       using operator = cluster.client();
-      await handOver(operator, leader);
+      assertEquals(await handOver(operator, leader), { leader });
       await cluster.waitUntilFollows(follower);
       await assertNoWriteSuffered(cluster, writers);
       // From now on the log says where they are; a start without --listen would go by the file.

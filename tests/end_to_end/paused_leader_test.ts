@@ -22,6 +22,7 @@ testOnProcesses(
   `a leader paused for ${PAUSE_MS} ms serves no stale read when it wakes, ${ROUNDS} times`,
   async () => {
     await withCluster({}, async (cluster) => {
+      let repeatsLeft = 5;
       for (let round = 1; round <= ROUNDS; round++) {
         using client = cluster.client();
         await client.put("key", `old ${round}`);
@@ -30,7 +31,7 @@ testOnProcesses(
         await raw.request(GET);
         const before = await raw.response();
         // On a busy machine another node may have been elected meanwhile. Then the round begins again.
-        if (before?.type === "RedirectResponse" || before?.type === "ErrorResponse") {
+        if ((before?.type === "RedirectResponse" || before?.type === "ErrorResponse") && repeatsLeft-- > 0) {
           round--;
           continue;
         }
