@@ -8,8 +8,13 @@
  * @module
  */
 
-/** The signals that ask a node to stop, and the exit codes if a second one ends it at once. */
-const STOP_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
+/**
+ * The signals that ask a node to stop, and the exit codes if a second one ends it at once.
+ *
+ * SIGTERM comes first, since containers are stopped with it. With its first listener Deno takes over both signals, and
+ * it raises again one that has no listener yet. PID 1 survives that, so Deno aborts: the exit code is 139.
+ */
+const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
 /**
  * These signals must not end or suspend a node. A terminal that hangs up is no reason to stop serving. A file at its
  * size limit (`ulimit -f`) is like a full disk, and the node waits until that is over. A terminal also suspends a

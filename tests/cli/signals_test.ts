@@ -2,7 +2,7 @@
  * What signals do to a node, from the first moment on: real processes, one of them the first of its own namespace, as
  * in a container.
  */
-import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertExists, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { commandOf } from "../../src/cli/self.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
@@ -113,15 +113,13 @@ for (const isFirst of [false, true]) {
 }
 
 signalTest("a command of the client that is PID 1 is ended by SIGTERM", canBeFirst, async () => {
-  await using client = new Node(AS_FIRST, ["--timeout", "1m"], ["client", "status", "--wait", "leader"]);
-  let code: number | undefined;
-  void client.ended().then((ended) => code = ended);
-  // It says nothing when it has begun: until it listens, signals are lost.
-  for (const deadlineMs = performance.now() + 20_000; code === undefined && performance.now() < deadlineMs;) {
-    await client.signal("SIGTERM", true).catch(() => {});
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-  assertEquals(code, 143);
+  await using client = new Node(AS_FIRST, ["--timeout", "1m"], ["client", "get", "key"]);
+  using silent = Deno.listen({ hostname: client.server.host, port: client.server.port });
+  // It has its handlers once it connects. An earlier signal is lost, or aborts Deno (`stop_signals.ts`).
+  using connection = await Promise.race([silent.accept(), client.ended().then(() => undefined)]);
+  assertExists(connection, client.said);
+  await client.signal("SIGTERM", true);
+  assertEquals(await client.ended(), 143, client.said);
 });
 
 signalTest(
