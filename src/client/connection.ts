@@ -26,6 +26,7 @@ import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
 import { RequestTable } from "./request_table.ts";
 import { numberOfId, TransactionIds } from "./transaction_ids.ts";
+import { withdraw } from "./withdrawal.ts";
 
 /** The transaction id of the greeting. Requests count from 1. */
 const HELLO_ID = "0";
@@ -72,6 +73,8 @@ interface Waiting {
   readonly transactionId: string;
   readonly sinceMs: number;
   expiresMs: number;
+  /** Waiting in line does not move `expiresMs` beyond this. */
+  readonly deadlineMs: number;
   /** How long the next answer may take, in ms. */
   limitMs: number;
   /** The pages that came before the last one. */
@@ -108,6 +111,9 @@ export class Connection implements StreamEvents {
   /** Whether the node did not know the uid of its cluster yet. */
   #isUidDue = false;
   #heardMs: number;
+  /** When the last page of a read came, and the first request that got one since the limits were checked. */
+  #pagedMs = 0;
+  #firstPaged = Infinity;
   #cancelSweep: (() => void) | undefined;
   /** When the time limits are checked next. */
   #sweepMs = Infinity;
@@ -146,8 +152,8 @@ export class Connection implements StreamEvents {
 
   /**
    * Sends a request and waits for its answer, for at most `limitMs` from `nowMs` on; this includes the time to connect.
-   * Calls `settle` once, with the outcome. Throws a `PackraftError` if the request cannot be encoded. Returns the
-   * transaction id.
+   * While it waits in line behind earlier reads, it may take up to `leftMs`. Calls `settle` once, with the outcome.
+   * Throws a `PackraftError` if the request cannot be encoded. Returns the transaction id.
    */
   ask(
     request: ClientRequest,
@@ -155,6 +161,7 @@ export class Connection implements StreamEvents {
     nowMs: number,
     settle: (outcome: Outcome) => void,
     onPage?: (page: Page) => void,
+    leftMs = limitMs,
   ): string {
     if (this.#isClosed) {
       settle({ kind: "unreachable", reason: "the connection is closed" });
@@ -170,6 +177,7 @@ export class Connection implements StreamEvents {
       transactionId,
       sinceMs: nowMs,
       expiresMs: nowMs + limitMs,
+      deadlineMs: nowMs + leftMs,
       limitMs,
       pages: undefined,
       settle,
@@ -297,7 +305,12 @@ export class Connection implements StreamEvents {
       }
       return; // a refusal comes once more, as the answer to each request
     }
-    const waiting = this.#waiting.get(numberOfId(transactionId));
+    const number = numberOfId(transactionId);
+    if (response.type === "QueryResponse" || response.type === "DataResponse") {
+      this.#pagedMs = this.#heardMs;
+      if (number < this.#firstPaged) this.#firstPaged = number;
+    }
+    const waiting = this.#waiting.get(number);
     if (waiting?.transactionId !== transactionId) return; // it came too late
     if (this.#isUidDue) this.#maybeGreetAgain(response);
     if (response.type === "GetResponse") {
@@ -355,6 +368,7 @@ export class Connection implements StreamEvents {
     if (this.#stream === undefined && nowMs - this.#startMs >= this.#stallMs) {
       return this.#fail(`no connection in ${this.#stallMs} ms`);
     }
+    this.#spareThoseInLine();
     // No request can have waited too long for a word before its own time is up.
     if (this.#waiting.every(({ expiresMs }) => expiresMs > nowMs)) return;
     const expired: Waiting[] = [];
@@ -368,7 +382,7 @@ export class Connection implements StreamEvents {
       // the connection would stay, and the next request would wait for the frozen node as long again.
       if (waiting.expiresMs <= nowMs && stalledMs > waiting.expiresMs + MIN_SWEEP_MS) expired.push(waiting);
     }
-    this.#withdraw(expired.filter(({ number }) => number > this.#sentUpTo));
+    withdraw(expired.filter(({ number }) => number > this.#sentUpTo), this.#unsent);
     for (const waiting of expired) this.#waiting.delete(waiting);
     for (const waiting of expired) {
       waiting.settle(this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`));
@@ -376,19 +390,17 @@ export class Connection implements StreamEvents {
   }
 
   /**
-   * Takes requests out of the bytes that wait for the socket. Their callers are told that nothing was done, so they must
-   * not leave when the connection opens after all, or when the present write ends.
+   * A request is not late while the answers to earlier reads are still coming. If it were sent again, the node would
+   * answer it twice, the line would grow, and soon no request would get its answer in time.
    */
-  #withdraw(requests: readonly Waiting[]): void {
-    if (requests.length === 0) return;
-    const ids = new Set(requests.map(({ transactionId }) => transactionId));
-    const reader = new PacketReader({ families: ["request"] });
-    reader.push(this.#unsent.take());
-    for (let packet = reader.next(); packet?.family === "request"; packet = reader.next()) {
-      // Nobody repeats an UnsubscribeRequest, and it is right however late it comes.
-      const isKept = !ids.has(packet.envelope.transactionId) || packet.message.type === "UnsubscribeRequest";
-      if (isKept) appendPacket(this.#unsent, packet);
+  #spareThoseInLine(): void {
+    if (this.#firstPaged === Infinity) return;
+    for (const waiting of this.#waiting.all()) {
+      if (waiting.number <= this.#firstPaged) continue;
+      const dueMs = Math.min(this.#pagedMs + waiting.limitMs, waiting.deadlineMs);
+      waiting.expiresMs = Math.max(waiting.expiresMs, dueMs);
     }
+    this.#firstPaged = Infinity;
   }
 
   #fail(reason: string, unsent: "unreachable" | "forbidden" = "unreachable"): void {

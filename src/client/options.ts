@@ -36,7 +36,10 @@ export interface DraftyClientOptions {
   readonly token?: string;
   /** How long a request may take with all its retries, in ms. By default 5,000. */
   readonly timeoutMs?: number;
-  /** How long one attempt may take before the client asks another node, in ms. By default 1,000. */
+  /**
+   * How long one attempt may take before the client asks another node, in ms. By default 1,000. The time that it waits
+   * behind the answers to earlier reads does not count.
+   */
   readonly attemptTimeoutMs?: number;
   /**
    * 16 bytes, by default random. A new client with an old id numbers its writes from 1 again: the same writes are not

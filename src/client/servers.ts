@@ -73,7 +73,7 @@ export class Servers {
     const connection = isOneShot ? this.#connect(server) : this.#connectionTo(server);
     try {
       const settle = isOneShot ? closingFirst(connection, ended) : ended;
-      const id = connection.ask(request, limitMs, this.turnMs, settle, onPage);
+      const id = connection.ask(request, limitMs, this.turnMs, settle, onPage, leftMs);
       if (pages !== undefined) {
         pages.cancel = () => isForNews ? connection.unsubscribe(id) : connection.close();
       }

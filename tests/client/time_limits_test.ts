@@ -32,6 +32,8 @@ class SlowNetwork implements ClientPlatform {
   nowMs = 0;
   connectMs = 1;
   respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
+  /** From a request to its answer. */
+  answerMs: () => number = () => ROUND_TRIP_MS;
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
 
   now = () => this.nowMs;
@@ -56,7 +58,7 @@ class SlowNetwork implements ClientPlatform {
           const message = this.respond(packet.message, port);
           if (message === undefined) continue;
           const envelope = { transactionId: packet.envelope.transactionId };
-          this.after(ROUND_TRIP_MS, () => {
+          this.after(this.answerMs(), () => {
             answers.push(encodePacket({ family: "response", envelope, message }));
             wake();
           });
@@ -177,4 +179,53 @@ Deno.test("a write that is called not done does not leave when its connection op
   await network.pass(400);
   assertEquals([before.how, write.how, after.how], ["answered", "UnreachableError", "answered"]);
   assertEquals(asked, ["GetRequest", "GetRequest"]);
+});
+
+const ANSWER: ClientResponse = {
+  type: "QueryResponse",
+  more: false,
+  appliedIndex: 1,
+  isAgeKnown: false,
+  ageMs: 0,
+  answers: [],
+};
+
+/** Asks ten questions at once of a node that answers one each 400 ms, in their order. */
+async function askInLine(timeoutMs: number): Promise<{ endings: Ending[]; askedCount: number }> {
+  const network = new SlowNetwork();
+  let askedCount = 0;
+  network.respond = () => ANSWER;
+  network.answerMs = () => ++askedCount * 400 - network.nowMs;
+  using client = new DraftyClient({ servers: servers(1), platform: network, timeoutMs });
+  const endings = Array.from({ length: 10 }, () => network.endingOf(client.queryOnce(Uint8Array.of(1))));
+  await network.pass(4_100);
+  return { endings, askedCount };
+}
+
+Deno.test("a question that waits behind the answers to earlier ones is not asked again", async () => {
+  const { endings, askedCount } = await askInLine(5_000);
+  assertEquals(endings.map(({ how }) => how), Array(10).fill("answered"));
+  assertEquals(askedCount, 10);
+});
+
+Deno.test("a question that waits in line still ends when its own time is up", async () => {
+  const { endings } = await askInLine(2_200);
+  assertEquals(endings.map(({ how }) => how), [
+    ...Array(5).fill("answered"),
+    ...Array(5).fill("NoAnswerError"),
+  ]);
+  for (const { atMs = Infinity } of endings) assert(atMs <= 2_250, `one ended at ${atMs} ms`);
+});
+
+Deno.test("answers to later questions do not keep a lost one waiting", async () => {
+  const network = new SlowNetwork();
+  let askedCount = 0;
+  network.respond = () => ++askedCount === 1 ? undefined : ANSWER;
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  const lost = network.endingOf(client.queryOnce(Uint8Array.of(1)));
+  for (let round = 0; round < 13; round++) {
+    await network.pass(100);
+    network.endingOf(client.queryOnce(Uint8Array.of(2)));
+  }
+  assertEquals(lost.how, "answered", "by its second attempt");
 });
