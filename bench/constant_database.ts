@@ -7,6 +7,8 @@
  * @module
  */
 import { AccessPolicy } from "../src/access/mod.ts";
+import { DEFAULT_LIMITS } from "../src/config/mod.ts";
+import { memorySharesOf } from "../src/node/mod.ts";
 import { Callers } from "../src/gateways/callers.ts";
 import { HttpListener } from "../src/gateways/http/mod.ts";
 import {
@@ -45,7 +47,8 @@ const store: ConnectStore = {
 const gateway = new KvConnectGateway({
   storeFor: () => store,
   databaseId: await databaseIdOf("constant"),
-  bodyRoomBytes: 32 * 1024 * 1024,
+  shares: memorySharesOf(undefined, 0),
+  limits: DEFAULT_LIMITS,
   callers: new Callers(new AccessPolicy()),
   clock: systemClock,
 });

@@ -49,6 +49,7 @@ const NOT_ONE_SHOT = [
   "ancestors_test.ts",
   "classroom_demo_test.ts",
   "classroom_test.ts",
+  "http_memory_test.ts",
   "kv_connect_test.ts",
   "library_test.ts",
   "locks_test.ts",

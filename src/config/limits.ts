@@ -48,8 +48,9 @@ const MIB = 1024 * 1024;
 const MILLISECONDS = "a whole number of milliseconds";
 const BYTES = "a whole number of bytes";
 const MAX_CONNECTIONS = 100_000;
-/** Less memory would not hold a few of the longest frames of each kind. */
-const MEMORY_BYTES = { min: 64 * MIB, max: 1024 * 1024 * MIB, what: BYTES };
+/** The results of sessions, and shares that each hold four of the longest frames (`src/node/memory_shares.ts`). */
+export const LEAST_MEMORY_BYTES = 176 * MIB;
+const MEMORY_BYTES = { min: LEAST_MEMORY_BYTES, max: 1024 * 1024 * MIB, what: BYTES };
 
 /** All settings but `memory_bytes`, whose default depends on the machine. A test compares them with the docs. */
 export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {

@@ -116,8 +116,8 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
       callers,
       storeFor: (token) => new ClusterStore({ host, port: clientPort }, platform, token),
       databaseId: await databaseIdOf(options.config.clusterId),
-      // As much as half-sent frames get, but not the same bytes: stalled bodies must not close the other port.
-      bodyRoomBytes: memorySharesOf(options.config.limits.memoryBytes, machineBytes()).clientFrameBytes,
+      shares: memorySharesOf(options.config.limits.memoryBytes, machineBytes()),
+      limits: options.config.limits,
       clock: systemClock,
       metrics,
     })
@@ -131,7 +131,7 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
   const front = new FrontDoor({
     databases,
     routes: [
-      ...metricsRoutes(node.figures, metrics, () => listener?.counts),
+      ...metricsRoutes(node.figures, metrics, () => listener?.counts, () => databases?.memory ?? []),
       ...routesTo(node, options.node, platform),
       ...page.routes,
     ],

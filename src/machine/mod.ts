@@ -14,6 +14,7 @@ export {
   type Done,
   MAX_CLIENTS,
   MAX_RESULTS_PER_CLIENT,
+  MAX_SESSION_BYTES,
   type SessionLimits,
   Sessions,
   type SessionWrite,

@@ -1,9 +1,9 @@
 /**
- * What goes on at the ports of a node: who comes, and who is turned away.
+ * What goes on at the ports of a node: who comes, who is turned away, and how much memory they take.
  *
  * @module
  */
-import { counter, type DoorCounts, type Doors, type Family, gauge } from "./families.ts";
+import { counter, type DoorCounts, type Doors, type Family, gauge, type ShareReport } from "./families.ts";
 
 export function familiesOfDoors(doors: Doors): Family[] {
   const samples = (valueOf: (counts: DoorCounts) => number) =>
@@ -26,6 +26,19 @@ export function familiesOfDoors(doors: Doors): Family[] {
       samples: Object.entries(doors).flatMap(([port, { closed }]) =>
         Object.entries(closed).map(([cause, value]) => ({ labels: { port, cause }, value }))
       ),
+    },
+  ];
+}
+
+export function familiesOfMemory(shares: readonly ShareReport[]): Family[] {
+  return [
+    {
+      ...gauge("drafty_memory_share_bytes", "Memory that connections hold, by what it is for.", 0),
+      samples: shares.map(({ share, bytes }) => ({ labels: { share }, value: bytes })),
+    },
+    {
+      ...gauge("drafty_memory_share_limit_bytes", "The most that they may hold.", 0),
+      samples: shares.map(({ share, limitBytes }) => ({ labels: { share }, value: limitBytes })),
     },
   ];
 }

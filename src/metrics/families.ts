@@ -41,6 +41,8 @@ export interface NodeFigures {
   families(): readonly Family[];
   /** The ports of the node itself; gateways add their own. */
   doors(): Doors;
+  /** The shares of the node itself; gateways add their own. */
+  memory(): readonly ShareReport[];
 }
 
 /** The memory that one kind of data takes, and may take. */
@@ -220,11 +222,10 @@ function familiesOfEvents({ replica, refusalsAtDoor }: NodeInside, metrics: Node
 }
 
 function familiesOfConnections(inside: NodeInside): Family[] {
-  const { narrator: { requestCounts, sentCounts, receivedCounts }, links, memory } = inside;
+  const { narrator: { requestCounts, sentCounts, receivedCounts }, links } = inside;
   const requests = [...requestCounts].map(([type, count]) =>
     [type.replace(/Request$/, ""), count] as [string, number]
   );
-  const shares = memory();
   return [
     tally("drafty_requests_total", "Requests of clients.", "type", requests),
     tally("drafty_messages_sent_total", "Messages to other nodes.", "type", withHeartbeats(sentCounts)),
@@ -242,14 +243,6 @@ function familiesOfConnections(inside: NodeInside): Family[] {
     {
       ...gauge("drafty_peer_queue_bytes", "Messages that wait to be sent to another node.", 0),
       samples: links().map(({ node, bytes }) => ({ labels: { peer: node }, value: bytes })),
-    },
-    {
-      ...gauge("drafty_memory_share_bytes", "Memory that connections hold, by what it is for.", 0),
-      samples: shares.map(({ share, bytes }) => ({ labels: { share }, value: bytes })),
-    },
-    {
-      ...gauge("drafty_memory_share_limit_bytes", "The most that they may hold.", 0),
-      samples: shares.map(({ share, limitBytes }) => ({ labels: { share }, value: limitBytes })),
     },
   ];
 }

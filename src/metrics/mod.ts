@@ -17,7 +17,7 @@ export {
   tally,
   type Traffic,
 } from "./families.ts";
-export { familiesOfDoors } from "./doors.ts";
+export { familiesOfDoors, familiesOfMemory } from "./doors.ts";
 export { Histogram } from "./histogram.ts";
 export { MeasuredReplica, type Timed } from "./measured_replica.ts";
 export { NodeMetrics } from "./node_metrics.ts";

@@ -130,7 +130,7 @@ export class ClientListener {
     const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
     const readers = new LongReaders<ClientConnection>({
       machine: options.machine,
-      shareBytes: memory.answerBytes,
+      shareBytes: memory.oldDataBytes,
       timers,
       close(client, why) {
         options.trouble.say("client slow", `${client.luid}: closed, ${why}`);

@@ -271,6 +271,11 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     return { kind: "idle", leftMs, detail: `silent for ${Math.round((nowMs - heardMs) / 1000)} s` };
   }
 
+  /** Closes a connection whose answers are watched by somebody else. */
+  closeAsStalled(connection: Connection, detail: string): void {
+    if (this.#connections.has(connection)) this.#close(connection, "stalled", detail);
+  }
+
   #close(connection: Connection, kind: CloseKind, detail: string): void {
     this.#closedCounts[kind]++;
     this.delete(connection);

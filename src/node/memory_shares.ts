@@ -1,13 +1,18 @@
 /**
- * Limits the memory that connections can make a node hold. Each kind of data has its own share, so a kind that is full
+ * Divides the memory that connections can make a node hold. Each kind of data has its own share, so a kind that is full
  * stops only itself: clients that never read their answers do not stop writes, and no client can keep out the messages
  * of peers.
+ *
+ * The results that sessions remember are replicated, so their limit is the same on every node. It is taken off first,
+ * and the shares are equal parts of the rest.
  *
  * The memory of the connections themselves is limited by their number: each takes about 20 KiB, and a kibibyte for each
  * long answer that waits for room.
  *
  * @module
  */
+import { LEAST_MEMORY_BYTES } from "../config/limits.ts";
+import { MAX_SESSION_BYTES } from "../machine/mod.ts";
 
 /** The shares in bytes. Each says what happens when it is full. */
 export interface MemoryShares {
@@ -24,13 +29,19 @@ export interface MemoryShares {
    * request at a time, no more long answers are made, and slow readers are closed if others wait.
    */
   readonly answerBytes: number;
+  /** Overwritten data that slow readers keep, beyond one copy. When it is full, the oldest reader is closed. */
+  readonly oldDataBytes: number;
+  /** Requests over HTTP, from their first byte to their answer. When it is full, more are refused. */
+  readonly httpRequestBytes: number;
+  /** Long answers over HTTP that clients have not taken. When it is full, the next ones wait. */
+  readonly httpAnswerBytes: number;
 }
 
-const DEFAULT_BYTES = 128 * 1024 * 1024;
+const SHARE_COUNT = 7;
+/** With this limit each share has 32 MiB. */
+const DEFAULT_BYTES = 288 * 1024 * 1024;
 /** The default limit as a part of the machine's memory, where that memory is small. */
-const DEFAULT_PART = 1 / 16;
-/** Four of the longest frames fit into each share. */
-const LEAST_DEFAULT_BYTES = 64 * 1024 * 1024;
+const DEFAULT_PART = 1 / 8;
 
 /**
  * @param limitBytes the configured limit, if there is one
@@ -38,6 +49,15 @@ const LEAST_DEFAULT_BYTES = 64 * 1024 * 1024;
  */
 export function memorySharesOf(limitBytes: number | undefined, machineBytes: number): MemoryShares {
   const part = machineBytes === 0 ? DEFAULT_BYTES : machineBytes * DEFAULT_PART;
-  const share = Math.floor((limitBytes ?? Math.max(LEAST_DEFAULT_BYTES, Math.min(DEFAULT_BYTES, part))) / 4);
-  return { peerFrameBytes: share, clientFrameBytes: share, requestBytes: share, answerBytes: share };
+  const totalBytes = limitBytes ?? Math.max(LEAST_MEMORY_BYTES, Math.min(DEFAULT_BYTES, part));
+  const share = Math.floor((totalBytes - MAX_SESSION_BYTES) / SHARE_COUNT);
+  return {
+    peerFrameBytes: share,
+    clientFrameBytes: share,
+    requestBytes: share,
+    answerBytes: share,
+    oldDataBytes: share,
+    httpRequestBytes: share,
+    httpAnswerBytes: share,
+  };
 }

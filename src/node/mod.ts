@@ -4,7 +4,7 @@
  * @module
  */
 export { isAnyAddress } from "../addresses/mod.ts";
-export { memorySharesOf } from "./memory_shares.ts";
+export { type MemoryShares, memorySharesOf } from "./memory_shares.ts";
 export { hasPast } from "./node_beginning.ts";
 export { InternalError, type NodeErrorCode, RemovedError, UnknownNodeError } from "./errors.ts";
 export type { TlsConfig } from "../config/mod.ts";

@@ -3,6 +3,7 @@ import { assertEquals } from "@std/assert";
 import type { Browser } from "playwright-core";
 import { FrontDoor } from "../../src/gateways/http/mod.ts";
 import { pageOf } from "../../src/gateways/page/mod.ts";
+import { exchangeWith } from "../gateways/door.ts";
 import { runtimePlatform } from "../../src/client/mod.ts";
 import { browserTest, keepPicture, openPage, requireOpenToAll } from "./browser.ts";
 import { pictureOf, type Scene, SCENES } from "./scenes.ts";
@@ -23,7 +24,7 @@ function serve(): Deno.HttpServer<Deno.NetAddr> {
   });
   return Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
-    (request) => door.answer(request, "127.0.0.1"),
+    (request) => door.answer(request, exchangeWith("127.0.0.1")),
   );
 }
 

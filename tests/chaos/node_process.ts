@@ -87,6 +87,12 @@ export class NodeProcess {
     return this.#required().child.pid;
   }
 
+  /** In MiB, on Linux: VmRSS is what the process has now, VmHWM the most that it ever had. */
+  memoryMb(name: "VmRSS" | "VmHWM"): number {
+    const status = Deno.readTextFileSync(`/proc/${this.pid}/status`);
+    return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / 1024;
+  }
+
   /** What it said last, over all its lives. */
   get log(): readonly string[] {
     return this.#log;

@@ -39,7 +39,7 @@ cert = "{node}.pem"
 key = "{node}.key"
 optional = true
 [limits]
-memory_bytes = 100000000
+memory_bytes = 200000000
 client_connections = 100
 idle_timeout_ms = 5000
 [storage]
@@ -72,7 +72,7 @@ http_port = 80
     tokensFile: "/etc/tokens.toml",
     limits: {
       ...DEFAULT_LIMITS,
-      memoryBytes: 100_000_000,
+      memoryBytes: 200_000_000,
       clientConnections: 100,
       idleTimeoutMs: 5_000,
     },

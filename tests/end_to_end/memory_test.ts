@@ -28,7 +28,7 @@ testOnProcesses(
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const node = cluster.node(await cluster.waitForLeader());
-      const beforeMb = memoryMb(node, "VmRSS");
+      const beforeMb = node.memoryMb("VmRSS");
       const frame = requestFrame(PUT, "half");
       await withClients(
         node,
@@ -36,12 +36,12 @@ testOnProcesses(
           sendAll(client, frame.subarray(0, Math.ceil(frame.length * (at + 1) / (CLIENTS + 1)))),
       );
       await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(memoryMb(node, "VmHWM") - beforeMb, 130, "MB more at the peak");
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 130, "MB more at the peak");
       // What is free goes back to the system when the runtime comes to it, within a second if there is nothing else to do.
       await eventually(
         "less than 80 MB more than before",
         LIMIT_MS,
-        async () => (await cluster.status(node.id)) !== undefined && memoryMb(node, "VmRSS") - beforeMb < 80,
+        async () => (await cluster.status(node.id)) !== undefined && node.memoryMb("VmRSS") - beforeMb < 80,
       );
     });
   },
@@ -55,14 +55,14 @@ testOnProcesses(
       using writer = await RawConnection.open(node.address.clientPort);
       await writer.request(PUT);
       await writer.response();
-      const beforeMb = memoryMb(node, "VmRSS");
+      const beforeMb = node.memoryMb("VmRSS");
       const get = requestFrame({ type: "GetRequest", key: KEY, mode: "leader" }, "unread");
       await withClients(node, async (client) => {
         for (let i = 0; i < 10; i++) await sendAll(client, get);
         await sleep(3_000);
       });
       await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(memoryMb(node, "VmHWM") - beforeMb, 260, "MB more at the peak");
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 260, "MB more at the peak");
     });
   },
 );
@@ -75,7 +75,7 @@ testOnProcesses(
       using writer = await RawConnection.open(node.address.clientPort);
       await writer.request({ ...PUT, value: new Uint8Array(4_000) });
       await writer.response();
-      const beforeMb = memoryMb(node, "VmRSS");
+      const beforeMb = node.memoryMb("VmRSS");
       const get = requestFrame({ type: "GetRequest", key: KEY, mode: "leader" }, "unread");
       const burst = new Uint8Array(get.length * 4_000);
       for (let at = 0; at < burst.length; at += get.length) burst.set(get, at);
@@ -84,7 +84,7 @@ testOnProcesses(
         await sleep(3_000);
       });
       await eventually("an answer", LIMIT_MS, () => cluster.status(node.id));
-      assertLess(memoryMb(node, "VmHWM") - beforeMb, 330, "MB more at the peak");
+      assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "MB more at the peak");
     });
   },
 );
@@ -97,7 +97,7 @@ testOnProcesses("readers that stop at twenty moments do not keep twenty copies o
       for (let key = 0; key < 24; key++) await writer.put(`k${key}`, PUT.value);
     };
     await overwriteAll();
-    const beforeMb = memoryMb(node, "VmRSS");
+    const beforeMb = node.memoryMb("VmRSS");
     using readers = new DisposableStack();
     for (let moment = 0; moment < 20; moment++) {
       const reader = readers.use(await RawConnection.open(node.address.clientPort));
@@ -105,7 +105,7 @@ testOnProcesses("readers that stop at twenty moments do not keep twenty copies o
       await reader.response();
       await overwriteAll();
     }
-    assertLess(memoryMb(node, "VmHWM") - beforeMb, 330, "MB more at the peak");
+    assertLess(node.memoryMb("VmHWM") - beforeMb, 330, "MB more at the peak");
     await eventually(
       "the reason",
       LIMIT_MS,
@@ -137,10 +137,4 @@ async function sendAll(connection: Deno.TcpConn, bytes: Uint8Array): Promise<voi
   } catch {
     // There were too many.
   }
-}
-
-/** From `/proc/PID/status`: VmRSS is what the process has now, VmHWM the most that it ever had. */
-function memoryMb({ pid }: NodeProcess, name: "VmRSS" | "VmHWM"): number {
-  const status = Deno.readTextFileSync(`/proc/${pid}/status`);
-  return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / 1024;
 }

@@ -1,4 +1,4 @@
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { BodyReader } from "../../src/gateways/kv_connect/bodies.ts";
 import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
 
@@ -6,13 +6,40 @@ function requestOf(byteCount: number, body: BodyInit): Request {
   return new Request("http://node/", { method: "POST", headers: { "content-length": `${byteCount}` }, body });
 }
 
+function readerWith(roomBytes: number): BodyReader {
+  return new BodyReader({ wallMs: () => 0, after: () => () => {} }, roomBytes);
+}
+
+const echo = (body: Uint8Array) => Promise.resolve(body);
+
 Deno.test("long bodies that stall leave room for short ones", async () => {
-  const reader = new BodyReader({ wallMs: () => 0, after: () => () => {} }, 16 * 1024 * 1024);
-  let count = 0;
-  const stallMany = () => {
-    for (; count < 100; count++) void reader.read(requestOf(1024 * 1024, new ReadableStream()));
-  };
-  assertThrows(stallMany, Refusal, "too much is sent");
-  assertEquals(count, 12, "three quarters of the room that was given");
-  assertEquals(await reader.read(requestOf(1, Uint8Array.of(7))), Uint8Array.of(7));
+  const reader = readerWith(16 * 1024 * 1024);
+  const stall = () => reader.withBody(requestOf(1_000_000, new ReadableStream()), echo);
+  for (let count = 0; count < 12; count++) void stall();
+  assertEquals(reader.bytes, 12 * (1_000_000 + 8 * 1024), "three quarters of the room that was given");
+  await assertRejects(stall, Refusal, "too much is sent");
+  assertEquals(await reader.withBody(requestOf(1, Uint8Array.of(7)), echo), Uint8Array.of(7));
+});
+
+Deno.test("a request counts until it is answered, or has failed", async () => {
+  const reader = readerWith(20 * 1024);
+  const ends = [Promise.withResolvers<void>(), Promise.withResolvers<void>()] as const;
+  const asked = [];
+  for (const { promise } of ends) {
+    const hasBody = Promise.withResolvers<void>();
+    asked.push(reader.withBody(requestOf(1, Uint8Array.of(7)), () => {
+      hasBody.resolve();
+      return promise;
+    }));
+    await hasBody.promise;
+  }
+  await assertRejects(
+    () => reader.withBody(requestOf(1, Uint8Array.of(7)), echo),
+    Refusal,
+    "too much is sent",
+  );
+  ends[0].resolve();
+  ends[1].reject(new Error("nobody leads"));
+  await Promise.allSettled(asked);
+  assertEquals(reader.bytes, 0);
 });

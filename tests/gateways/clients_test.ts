@@ -5,6 +5,8 @@
  */
 import { assertEquals } from "@std/assert";
 import { AccessPolicy } from "../../src/access/mod.ts";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
 import { HttpListener } from "../../src/gateways/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/gateways/kv_connect/mod.ts";
@@ -18,7 +20,8 @@ testOnProcesses("a program sees no difference between Deno's own database and dr
   const gateway = new KvConnectGateway({
     storeFor: () => store,
     databaseId: DATABASE_ID,
-    bodyRoomBytes: 32 * 1024 * 1024,
+    shares: memorySharesOf(undefined, 0),
+    limits: DEFAULT_LIMITS,
     callers: new Callers(new AccessPolicy()),
     clock: systemClock,
   });

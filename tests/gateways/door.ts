@@ -4,7 +4,10 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../src/access/mod.ts";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
+import type { Exchange } from "../../src/gateways/http/mod.ts";
 import { type Clock, KvConnectGateway } from "../../src/gateways/kv_connect/mod.ts";
 import { MachineStore } from "./machine_store.ts";
 
@@ -49,7 +52,8 @@ export class Door {
       callers: new Callers(access),
       storeFor: () => this.store,
       databaseId: DATABASE_ID,
-      bodyRoomBytes: 32 * 1024 * 1024,
+      shares: memorySharesOf(undefined, 0),
+      limits: DEFAULT_LIMITS,
       clock: this.clock,
     });
   }
@@ -86,8 +90,13 @@ export class Door {
       headers: all,
       ...(method === "POST" ? { body } : {}),
     });
-    return this.gateway.answer(request, peerHost);
+    return this.gateway.answer(request, exchangeWith(peerHost));
   }
+}
+
+/** A request on a connection of its own, whose client takes every answer at once. */
+export function exchangeWith(peerHost: string): Exchange {
+  return { peerHost, line: { closeAsStalled() {} }, whenSent: () => Promise.resolve() };
 }
 
 /** A policy that knows one token for each of these roles. A hash is the text itself here. */

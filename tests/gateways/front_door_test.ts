@@ -15,7 +15,7 @@ import {
 
 import { AccessPolicy } from "../../src/access/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
-import { accessWith } from "./door.ts";
+import { accessWith, exchangeWith } from "./door.ts";
 
 const databases: Databases = {
   hasPath: (path) => path === "/" || path === "/kv/watch",
@@ -49,7 +49,7 @@ async function ask(path: string, { method = "GET", headers = {}, peerHost = "::1
     method,
     headers: { host: "localhost:9101", ...headers },
   });
-  const response = await door.answer(request, peerHost);
+  const response = await door.answer(request, exchangeWith(peerHost));
   return `${response.status} ${(await response.text()).trim()}`;
 }
 

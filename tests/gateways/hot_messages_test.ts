@@ -6,6 +6,7 @@
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { assertEquals } from "@std/assert";
 import fc from "fast-check";
+import { type StoredPair, versionstampOf } from "../../packraft/mod.ts";
 import {
   AtomicWriteOutputSchema,
   AtomicWriteSchema,
@@ -14,14 +15,15 @@ import {
   SnapshotReadSchema,
   SnapshotReadStatus,
   ValueEncoding,
+  WatchOutputSchema,
 } from "../../src/gateways/kv_connect/datapath_pb.ts";
 import {
   doneOutputOf,
   readMessageOf,
   readOutputOf,
+  watchFrameOf,
   writeMessageOf,
 } from "../../src/gateways/kv_connect/hot_messages.ts";
-import { versionstampOf } from "../../src/gateways/kv_connect/versionstamps.ts";
 
 const bytes = fc.uint8Array({ maxLength: 200 });
 const encoding = fc.constantFrom(...[0, 1, 2, 3] as ValueEncoding[]);
@@ -92,30 +94,31 @@ Deno.test("writes are read as the library reads them", () => {
   checkReading(AtomicWriteSchema, writes, writeMessageOf);
 });
 
+const storedPair = fc.record({
+  key: fc.uint8Array({ minLength: 1, maxLength: 300 }),
+  value: fc.oneof(bytes, fc.constant(new Uint8Array(17_000).fill(7))),
+  encoding: fc.constantFrom("bytes" as const, "v8" as const, "u64" as const),
+  version: fc.maxSafeNat(),
+  expiresAtMs: fc.constant(0),
+  ttlMs: fc.constant(0),
+  lease: fc.constant(0),
+});
+const ENCODINGS = { bytes: ValueEncoding.VE_BYTES, v8: ValueEncoding.VE_V8, u64: ValueEncoding.VE_LE64 };
+
+function entryOf({ key, value, encoding, version }: StoredPair) {
+  return {
+    key,
+    value,
+    encoding: ENCODINGS[encoding],
+    versionstamp: Uint8Array.fromHex(versionstampOf(version)),
+  };
+}
+
 Deno.test("what a read finds is written as the library writes it", () => {
-  const pairs = fc.array(
-    fc.record({
-      key: fc.uint8Array({ minLength: 1, maxLength: 300 }),
-      value: fc.oneof(bytes, fc.constant(new Uint8Array(17_000).fill(7))),
-      encoding: fc.constantFrom("bytes" as const, "v8" as const, "u64" as const),
-      version: fc.maxSafeNat(),
-      expiresAtMs: fc.constant(0),
-      ttlMs: fc.constant(0),
-      lease: fc.constant(0),
-    }),
-    { maxLength: 4 },
-  );
-  const encodings = { bytes: ValueEncoding.VE_BYTES, v8: ValueEncoding.VE_V8, u64: ValueEncoding.VE_LE64 };
+  const pairs = fc.array(storedPair, { maxLength: 4 });
   fc.assert(fc.property(fc.array(fc.record({ pairs }), { maxLength: 4 }), (ranges) => {
     const output = create(SnapshotReadOutputSchema, {
-      ranges: ranges.map(({ pairs }) => ({
-        values: pairs.map(({ key, value, encoding, version }) => ({
-          key,
-          value,
-          encoding: encodings[encoding],
-          versionstamp: versionstampOf(version),
-        })),
-      })),
+      ranges: ranges.map(({ pairs }) => ({ values: pairs.map(entryOf) })),
       readIsStronglyConsistent: true,
       status: SnapshotReadStatus.SR_SUCCESS,
     });
@@ -123,9 +126,21 @@ Deno.test("what a read finds is written as the library writes it", () => {
   }));
 });
 
+Deno.test("the frame of a watch is its length, and what the library writes", () => {
+  fc.assert(fc.property(fc.array(fc.option(storedPair, { nil: undefined }), { maxLength: 10 }), (pairs) => {
+    const output = create(WatchOutputSchema, {
+      status: SnapshotReadStatus.SR_SUCCESS,
+      keys: pairs.map((pair) => ({ changed: true, ...(pair && { entryIfChanged: entryOf(pair) }) })),
+    });
+    const frame = watchFrameOf(pairs);
+    assertEquals(frame.subarray(4).toHex(), toBinary(WatchOutputSchema, output).toHex());
+    assertEquals(new DataView(frame.buffer, frame.byteOffset).getUint32(0, true), frame.length - 4);
+  }));
+});
+
 Deno.test("the answer to a write that was done is as the library writes it", () => {
   fc.assert(fc.property(fc.maxSafeNat(), (version) => {
-    const versionstamp = versionstampOf(version);
+    const versionstamp = Uint8Array.fromHex(versionstampOf(version));
     const output = create(AtomicWriteOutputSchema, { status: AtomicWriteStatus.AW_SUCCESS, versionstamp });
     assertEquals(doneOutputOf(version).toHex(), toBinary(AtomicWriteOutputSchema, output).toHex());
   }));

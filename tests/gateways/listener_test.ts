@@ -7,6 +7,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../src/access/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
 import { HttpListener } from "../../src/gateways/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/gateways/kv_connect/mod.ts";
@@ -32,7 +33,8 @@ testOnProcesses(
     const gateway = new KvConnectGateway({
       storeFor: () => store,
       databaseId: DATABASE_ID,
-      bodyRoomBytes: 32 * 1024 * 1024,
+      shares: memorySharesOf(undefined, 0),
+      limits: DEFAULT_LIMITS,
       callers: new Callers(new AccessPolicy()),
       clock: systemClock,
     });

@@ -6,7 +6,7 @@ Deno.test("so many have their turn at once, the others in their order, also afte
   const begun: number[] = [];
   const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
   const results = ends.map(({ promise }, i) =>
-    turns.run(() => {
+    turns.run(1, () => {
       begun.push(i);
       return promise;
     })
@@ -19,4 +19,21 @@ Deno.test("so many have their turn at once, the others in their order, also afte
   for (const i of [0, 2, 3, 4]) ends[i]?.resolve(i);
   assertEquals(await Promise.all([0, 2, 3, 4].map((i) => results[i])), [0, 2, 3, 4]);
   assertEquals(begun, [0, 1, 2, 3, 4]);
+});
+
+Deno.test("light tasks do not pass a heavy one that waits, and one without weight never waits", async () => {
+  const turns = new Turns(10);
+  const begun: string[] = [];
+  const first = Promise.withResolvers<void>();
+  const run = (name: string, weight: number, ended = Promise.resolve()) =>
+    turns.run(weight, () => {
+      begun.push(name);
+      return ended;
+    });
+  const all = [run("first", 6, first.promise), run("heavy", 10), run("light", 1), run("weightless", 0)];
+  await all[3];
+  assertEquals(begun, ["first", "weightless"]);
+  first.resolve();
+  await Promise.all(all);
+  assertEquals(begun, ["first", "weightless", "heavy", "light"]);
 });

@@ -14,10 +14,11 @@ import { TrackedConnection } from "../../node/tracked_connection.ts";
 import { acceptAll } from "../../platform/deno/accepting_port.ts";
 import { ListenError } from "../../platform/deno/listen.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
+import type { Exchange } from "./exchange.ts";
 
 type Handler = (
   request: Request,
-  info: { readonly remoteAddr: Deno.NetAddr },
+  info: { readonly remoteAddr: Deno.NetAddr; readonly completed: Promise<void> },
 ) => Response | Promise<Response>;
 
 /** Deno's server for one connection. */
@@ -44,7 +45,7 @@ export interface HttpConnectionsOptions {
   /** The certificate and its key, in PEM, as they are at present. With them the port serves HTTPS only. */
   readonly certificate?: { readonly cert: string; readonly key: string } | undefined;
   readonly limits: Limits;
-  readonly handler: Handler;
+  readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
   /** Called for each connection that is closed, and each that cannot be accepted. Equal kinds have the same cause. */
   readonly onTrouble: (kind: string, what: string) => void;
 }
@@ -142,12 +143,14 @@ export class HttpConnections {
   #handleConnection(socket: Deno.Conn): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     const { handler } = this.#options;
+    const line = { closeAsStalled: (why: string) => this.#table.closeAsStalled(connection, why) };
     connection.server = this.#serve(
       socket,
       connection.stream.signal,
       (request, info) => {
         connection.heard(true, 0);
-        return handler(request, info);
+        const whenSent = () => info.completed.catch(() => {});
+        return handler(request, { peerHost: info.remoteAddr.hostname, line, whenSent });
       },
       () => new Response("internal error\n", { status: 500 }),
       () => {},

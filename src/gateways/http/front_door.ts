@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Exchange } from "./exchange.ts";
 import type { Guard } from "./guard.ts";
 import type { HttpService } from "./listener.ts";
 import { type Route, sentence, type Visit } from "./route.ts";
@@ -30,22 +31,22 @@ export class FrontDoor implements HttpService {
     this.#guard = guard;
   }
 
-  answer(request: Request, peerHost: string): Response | Promise<Response> {
+  answer(request: Request, exchange: Exchange): Response | Promise<Response> {
     const path = pathOf(request.url);
     const databases = this.#databases;
     // The databases come first, because they get thousands of requests a second, and all other requests are rare.
     if (databases !== undefined && request.method === "POST" && databases.hasPath(path)) {
-      return databases.answer(request, peerHost);
+      return databases.answer(request, exchange);
     }
-    return this.#answerByTable({ request, path, peerHost });
+    return this.#answerByTable({ request, path, peerHost: exchange.peerHost }, exchange);
   }
 
   close(): void {
     this.#databases?.close();
   }
 
-  #answerByTable(visit: Visit): Response | Promise<Response> {
-    const { request, path, peerHost } = visit;
+  #answerByTable(visit: Visit, exchange: Exchange): Response | Promise<Response> {
+    const { request, path } = visit;
     const here = this.#routes.filter((route) => isAt(route.path, path));
     const method = request.method === "HEAD" ? "GET" : request.method;
     const accepted = request.headers.get("accept") ?? "";
@@ -53,7 +54,7 @@ export class FrontDoor implements HttpService {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
     if (route !== undefined) return this.#guard.refuse(visit, route.audience) ?? route.answer(visit);
-    if (this.#databases?.hasPath(path)) return this.#databases.answer(request, peerHost);
+    if (this.#databases?.hasPath(path)) return this.#databases.answer(request, exchange);
     if (here.length === 0) {
       return sentence(404, `there is nothing here; there is something at ${this.#paths().join(", ")}`);
     }

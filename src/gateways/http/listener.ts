@@ -7,6 +7,7 @@
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import type { ConnectionCounts } from "../../node/connection_table.ts";
 import { HttpConnections, type HttpConnectionsOptions } from "./connections.ts";
+import type { Exchange } from "./exchange.ts";
 
 /** When the port closes, open requests get this time to end, and after that their final answers get it to leave. */
 const GRACE_MS = 1_000;
@@ -14,8 +15,7 @@ const LAST_ANSWERS_MS = 500;
 
 /** What stands behind the port. */
 export interface HttpService {
-  /** @param peerHost the IP address of the client */
-  answer(request: Request, peerHost: string): Response | Promise<Response>;
+  answer(request: Request, exchange: Exchange): Response | Promise<Response>;
   /** Ends the answers that would go on for ever, and begins no more of them. */
   close(): void;
 }
@@ -39,7 +39,7 @@ export class HttpListener {
       limits: DEFAULT_LIMITS,
       onTrouble: () => {},
       ...options,
-      handler: (request, { remoteAddr }) => service.answer(request, remoteAddr.hostname),
+      handler: (request, exchange) => service.answer(request, exchange),
     });
     this.port = this.#connections.port;
   }

@@ -8,11 +8,13 @@ import {
   counter,
   type DoorCounts,
   familiesOfDoors,
+  familiesOfMemory,
   type Family,
   gauge,
   Histogram,
   histogram,
   type NodeFigures,
+  type ShareReport,
   Tally,
   tally,
   TEXT_FORMAT,
@@ -42,11 +44,15 @@ export class DatabaseMetrics {
   }
 }
 
-/** @param http what goes on at the port itself */
+/**
+ * @param http what goes on at the port itself
+ * @param memory the shares of memory that the databases have
+ */
 export function metricsRoutes(
   figures: NodeFigures,
   databases: DatabaseMetrics,
   http: () => DoorCounts | undefined,
+  memory: () => readonly ShareReport[],
 ): readonly Route[] {
   return [
     {
@@ -58,6 +64,7 @@ export function metricsRoutes(
         const families = [
           ...figures.families(),
           ...familiesOfDoors({ ...figures.doors(), ...(own && { http: own }) }),
+          ...familiesOfMemory([...figures.memory(), ...memory()]),
           ...databases.families(),
           ...await familiesOfProcess(),
         ];

@@ -3,6 +3,7 @@
  *
  * @module
  */
+export type { ClientLine, Exchange } from "./exchange.ts";
 export { type Databases, FrontDoor, pathOf } from "./front_door.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./health.ts";

@@ -1,5 +1,6 @@
 /**
- * Reads the request bodies of clients, with limits for their memory and their time.
+ * Reads the request bodies of clients, with limits for their memory and their time. A request counts from its first byte
+ * until it is answered: while no leader is there, thousands can come.
  *
  * @module
  */
@@ -11,6 +12,8 @@ const MAX_BODY_BYTES = 2_000_000;
 /** This part of the room is for short bodies only: a few long ones that stall must not stop every get. */
 const RESERVED_PART = 1 / 4;
 const SHORT_BODY_BYTES = 4 * 1024;
+/** What a request takes beside its body: in Deno's server, in this gateway and in its client. */
+const REQUEST_BYTES = 8 * 1024;
 /** One timer checks all bodies, at this interval. A timer for each would cost more than a short body does. */
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
@@ -28,20 +31,41 @@ export class BodyReader {
   #bytesAtOnce = 0;
   #cancelSweep: (() => void) | undefined;
 
-  /** @param roomBytes the limit for all bodies that are being received together */
+  /** @param roomBytes the limit for all requests together */
   constructor(clock: Clock, roomBytes: number) {
     this.#clock = clock;
     this.#roomBytes = roomBytes;
   }
 
-  read(request: Request): Promise<Uint8Array> {
+  /** What the requests count now. */
+  get bytes(): number {
+    return this.#bytesAtOnce;
+  }
+
+  /** Reads the body, and counts the request until `answer` has its result. */
+  async withBody<Answer>(request: Request, answer: (body: Uint8Array) => Promise<Answer>): Promise<Answer> {
+    const body = await this.#read(request);
+    // Without a check: it has counted with at least as much until this moment.
+    this.#bytesAtOnce += REQUEST_BYTES + body.length;
+    try {
+      return await answer(body);
+    } finally {
+      this.#bytesAtOnce -= REQUEST_BYTES + body.length;
+    }
+  }
+
+  #read(request: Request): Promise<Uint8Array> {
     const length = request.headers.get("content-length");
     // The size that the client gives, or else the greatest that a body can have.
-    const byteCount = length === null ? MAX_BODY_BYTES : Number(length);
-    if (byteCount > MAX_BODY_BYTES) throw tooLong();
-    const maxBytes = this.#roomBytes * (byteCount > SHORT_BODY_BYTES ? 1 - RESERVED_PART : 1);
+    const bodyBytes = length === null ? MAX_BODY_BYTES : Number(length);
+    if (bodyBytes > MAX_BODY_BYTES) throw tooLong();
+    const byteCount = REQUEST_BYTES + bodyBytes;
+    const maxBytes = this.#roomBytes * (bodyBytes > SHORT_BODY_BYTES ? 1 - RESERVED_PART : 1);
     if (this.#bytesAtOnce + byteCount > maxBytes) {
-      throw new Refusal("overloaded", "too much is sent to this node at once; nothing was done");
+      throw new Refusal(
+        "overloaded",
+        "too much is sent to this node at once (limits.memory_bytes); nothing was done",
+      );
     }
     this.#bytesAtOnce += byteCount;
     this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());

@@ -28,9 +28,13 @@ import { Turns } from "./turns.ts";
  * up earlier.
  */
 const PATIENCE_MS = 20_000;
-/** How many long reads may be in memory at once: a read of a thousand entries can bring 65 MB. Most lists are short. */
-const LONG_READS = 4;
-const MAX_SHORT_ENTRIES = 100;
+/**
+ * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
+ * answers would queue up until this client takes the node for stalled and asks again, and writes would wait behind them.
+ * A list may ask for a thousand.
+ */
+const SHORT_READ_ENTRIES = 500;
+const LIST_ENTRIES = 1_000;
 
 /** A connection for watches, and the number of watches on it. */
 interface WatchConnection {
@@ -44,7 +48,8 @@ export class ClusterStore implements ConnectStore {
   readonly #token: string | undefined;
   readonly #calls: StoreCalls;
   readonly #forWatches: WatchConnection[] = [];
-  readonly #longReads = new Turns(LONG_READS);
+  readonly #shortReads = new Turns(SHORT_READ_ENTRIES);
+  readonly #lists = new Turns(LIST_ENTRIES);
   readonly #reads: Gathering;
   readonly #writes: Gathering;
   readonly #joinedReads: JoinedReads;
@@ -61,14 +66,12 @@ export class ClusterStore implements ConnectStore {
     const after = (delayMs: number, run: () => void) => platform.after(delayMs, run);
     this.#reads = new Gathering(after);
     this.#writes = new Gathering(after);
-    this.#joinedReads = new JoinedReads(async (read) => (await told(this.#calls.read(read))).ranges);
+    this.#joinedReads = new JoinedReads((read) => this.#readInTurn(this.#shortReads, read));
   }
 
-  async read(read: Read) {
-    const entries = read.ranges.reduce((sum, { limit }) => sum + limit, 0);
-    if (entries <= MAX_RANGES) return await this.#reads.run(() => this.#joinedReads.read(read));
-    const call = () => told(this.#calls.read(read));
-    return (await (entries > MAX_SHORT_ENTRIES ? this.#longReads.run(call) : call())).ranges;
+  read(read: Read) {
+    if (entriesOf(read) > MAX_RANGES) return this.#readInTurn(this.#lists, read);
+    return this.#reads.run(() => this.#joinedReads.read(read));
   }
 
   write(atomic: Atomic) {
@@ -102,6 +105,10 @@ export class ClusterStore implements ConnectStore {
     for (const { calls } of [{ calls: this.#calls }, ...this.#forWatches]) calls.close();
   }
 
+  async #readInTurn(turns: Turns, read: Read) {
+    return (await turns.run(entriesOf(read), () => told(this.#calls.read(read)))).ranges;
+  }
+
   #connectionForWatch(): WatchConnection {
     const known = this.#forWatches.find(({ count }) => count < MAX_SUBSCRIPTIONS);
     if (known !== undefined) return known;
@@ -115,6 +122,10 @@ export class ClusterStore implements ConnectStore {
     const more = { platform: this.#platform, ...(this.#token === undefined ? {} : { token: this.#token }) };
     return new StoreCalls(new DraftyClient({ ...options, ...more }), this.#platform);
   }
+}
+
+function entriesOf({ ranges }: Read): number {
+  return ranges.reduce((sum, { limit }) => sum + limit, 0);
 }
 
 async function told<Answer>(call: Promise<Answer>): Promise<Answer> {

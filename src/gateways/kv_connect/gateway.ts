@@ -7,24 +7,33 @@
  * @module
  */
 import { bearerTokenIn } from "../../access/mod.ts";
-import { type DatabaseMetrics, type Databases, pathOf } from "../http/mod.ts";
+import type { Limits } from "../../config/mod.ts";
+import type { ShareReport } from "../../metrics/mod.ts";
+import type { MemoryShares } from "../../node/mod.ts";
+import { type DatabaseMetrics, type Databases, type Exchange, pathOf } from "../http/mod.ts";
 import { BodyReader } from "./bodies.ts";
 import { metadataFor } from "./metadata.ts";
+import { OwedAnswer, OwedAnswers } from "./owed_answers.ts";
 import { answerRead } from "./reads.ts";
 import { badRequest, Refusal, refusalOf } from "./refusals.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
-import { Visitors, type VisitorsOptions } from "./visitors.ts";
+import { type Visitor, Visitors, type VisitorsOptions } from "./visitors.ts";
 import { answerWrite } from "./writes.ts";
 
 const DATA_VERSIONS = ["2", "3"];
+/**
+ * A longer answer to a read leaves as a stream, so that it can be counted until it has gone. A stream makes a short get a
+ * quarter dearer, and Deno itself keeps almost this much for each answer that is not taken.
+ */
+const SHORT_ANSWER_BYTES = 16 * 1024;
 const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
 export interface KvConnectOptions extends VisitorsOptions {
   /** A UUID that is the same on every node of a cluster, for its whole life. */
   readonly databaseId: string;
-  /** The limit for all bodies that are being received together. */
-  readonly bodyRoomBytes: number;
+  readonly shares: Pick<MemoryShares, "httpRequestBytes" | "httpAnswerBytes">;
+  readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
 }
 
@@ -32,26 +41,37 @@ export class KvConnectGateway implements Databases {
   readonly #options: KvConnectOptions;
   readonly #visitors: Visitors;
   readonly #bodies: BodyReader;
+  readonly #answers: OwedAnswers;
   /** Kept because most requests have the same path as the one before. */
   #lastPath = "";
   #lastRoute: Route | undefined;
 
   constructor(options: KvConnectOptions) {
+    const { clock, shares, limits } = options;
     this.#options = options;
-    this.#visitors = new Visitors(options);
-    this.#bodies = new BodyReader(options.clock, options.bodyRoomBytes);
+    this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
+    this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
+    this.#visitors = new Visitors(options, this.#answers);
+  }
+
+  /** The memory that clients make this gateway hold. */
+  get memory(): readonly ShareReport[] {
+    const { httpRequestBytes, httpAnswerBytes } = this.#options.shares;
+    return [
+      { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
+      { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
+    ];
   }
 
   hasPath(path: string): boolean {
     return this.#routeOf(path) !== undefined;
   }
 
-  /** @param peerHost the IP address of the client */
-  async answer(request: Request, peerHost: string): Promise<Response> {
+  async answer(request: Request, exchange: Exchange): Promise<Response> {
     const beganMs = performance.now();
     let response: Response;
     try {
-      response = await this.#answer(request, peerHost);
+      response = await this.#answer(request, exchange);
     } catch (error) {
       const { status, message, headers } = refusalOf(error);
       response = new Response(message, { status, headers });
@@ -64,6 +84,7 @@ export class KvConnectGateway implements Databases {
   close(): void {
     this.#visitors.close();
     this.#bodies.close();
+    this.#answers.close();
   }
 
   /** Ends the requests that are still under way. */
@@ -71,7 +92,7 @@ export class KvConnectGateway implements Databases {
     this.#visitors.giveUp();
   }
 
-  async #answer(request: Request, peerHost: string): Promise<Response> {
+  #answer(request: Request, exchange: Exchange): Promise<Response> {
     const path = pathOf(request.url);
     const route = this.#routeOf(path);
     if (route === undefined) {
@@ -86,21 +107,42 @@ export class KvConnectGateway implements Databases {
         },
       );
     }
-    const { store, watches } = this.#visitors.visitorOf(request, peerHost);
+    const visitor = this.#visitors.visitorOf(request, exchange.peerHost);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
-    const body = await this.#bodies.read(request);
-    const { databaseId, clock } = this.#options;
-    switch (route.call) {
-      case "metadata":
-        return Response.json(
-          metadataFor(body, { databaseId, endpoint: endpointFrom(path), token: ownTokenIn(request), clock }),
+    return this.#bodies.withBody(
+      request,
+      (body) => this.#answerCall(route, visitor, request, body, exchange),
+    );
+  }
+
+  async #answerCall(
+    { call, space }: Route,
+    { store, watches }: Visitor,
+    request: Request,
+    body: Uint8Array,
+    { line, whenSent }: Exchange,
+  ): Promise<Response> {
+    switch (call) {
+      case "metadata": {
+        const { databaseId, clock } = this.#options;
+        const endpoint = endpointFrom(pathOf(request.url));
+        return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
+      }
+      case "snapshot_read": {
+        const answer = await this.#answers.make(
+          line,
+          SHORT_ANSWER_BYTES,
+          () => answerRead(store, space, body),
         );
-      case "snapshot_read":
-        return new Response(await answerRead(store, route.space, body), { headers: MESSAGE_HEADERS });
+        if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers: MESSAGE_HEADERS });
+        void whenSent().then(answer.settle);
+        return new Response(streamOf(answer), { headers: MESSAGE_HEADERS });
+      }
       case "atomic_write":
-        return new Response(await answerWrite(store, route.space, body), { headers: MESSAGE_HEADERS });
+        this.#answers.noteWriter(line);
+        return new Response(await answerWrite(store, space, body), { headers: MESSAGE_HEADERS });
       case "watch":
-        return new Response(await watches.open(route.space, body), { headers: WATCH_HEADERS });
+        return new Response(await watches.open(space, body, line), { headers: WATCH_HEADERS });
     }
   }
 
@@ -125,6 +167,16 @@ export class KvConnectGateway implements Databases {
       );
     }
   }
+}
+
+function streamOf(answer: OwedAnswer): ReadableStream<Uint8Array<ArrayBuffer>> {
+  return new ReadableStream({
+    pull(controller) {
+      const piece = answer.nextPiece();
+      if (piece === undefined) controller.close();
+      else controller.enqueue(piece);
+    },
+  }, { highWaterMark: 0 });
 }
 
 /** Where any token will do, each client keeps its own: it may be that of another cluster, and is nobody else's business. */

@@ -1,6 +1,7 @@
 /**
  * The messages of every get and set, in protobuf by hand. The library looks up each field in a description of the
- * message, which takes several times as long.
+ * message, which takes several times as long. The frames of watches are here too: the library copies each value once
+ * for each message around it.
  *
  * This reads only what the two clients write. For everything else, such as unknown fields or broken bytes, it returns
  * undefined; then the library decides.
@@ -180,6 +181,7 @@ const VERSIONSTAMP_BYTES = 10;
 /** In a `KvEntry` the tags and the lengths of bytes, without the longer lengths, and the fields of known size. */
 const TAG_BYTES = 1;
 const ENCODING_BYTES = 2;
+export const FRAME_LENGTH_BYTES = 4;
 /** Up to this size a message is put together here and then copied: memory of its own would cost more. */
 const SHORT_BYTES = 4 * 1024;
 const shared = new ByteWriter(SHORT_BYTES);
@@ -203,12 +205,30 @@ export function readOutputOf(
     for (const [number, { pairs }] of ranges.entries()) {
       writer.u8(ONE | BYTES);
       writer.varint(sizes[number] ?? 0);
-      for (const pair of pairs) writeEntry(writer, pair);
+      for (const pair of pairs) writeEntry(writer, ONE, pair);
     }
     writer.u8(FOUR | VARINT); // it is strongly consistent
     writer.u8(1);
     writer.u8(EIGHT | VARINT);
     writer.u8(SnapshotReadStatus.SR_SUCCESS);
+  });
+}
+
+/** A frame of a watch: its length in four bytes, little-endian, and a `WatchOutput` that calls every key changed. */
+export function watchFrameOf(pairs: readonly (StoredPair | undefined)[]): Uint8Array<ArrayBuffer> {
+  const sizes = pairs.map((pair) => TAG_BYTES + 1 + (pair === undefined ? 0 : fieldBytes(entryBytes(pair))));
+  const sizeBytes = sizes.reduce((sum, size) => sum + fieldBytes(size), TAG_BYTES + 1);
+  return written(FRAME_LENGTH_BYTES + sizeBytes, (writer) => {
+    for (let place = 0; place < FRAME_LENGTH_BYTES; place++) writer.u8(sizeBytes >>> 8 * place & 0xff);
+    writer.u8(ONE | VARINT);
+    writer.u8(SnapshotReadStatus.SR_SUCCESS);
+    for (const [number, pair] of pairs.entries()) {
+      writer.u8(TWO | BYTES);
+      writer.varint(sizes[number] ?? 0);
+      writer.u8(ONE | VARINT); // it has changed
+      writer.u8(1);
+      if (pair !== undefined) writeEntry(writer, TWO, pair);
+    }
   });
 }
 
@@ -235,9 +255,9 @@ function entryBytes({ key, value }: StoredPair): number {
 }
 
 /** A `KvEntry`. An empty field is left out. */
-function writeEntry(writer: ByteWriter, pair: StoredPair): void {
+function writeEntry(writer: ByteWriter, field: number, pair: StoredPair): void {
   const { key, value, encoding, version } = pair;
-  writer.u8(ONE | BYTES);
+  writer.u8(field | BYTES);
   writer.varint(entryBytes(pair));
   writer.u8(ONE | BYTES);
   writer.bytes(key);

@@ -5,15 +5,12 @@
  *
  * @module
  */
-import { create, toBinary } from "@bufbuild/protobuf";
 import type { Range } from "../../../packraft/mod.ts";
-import { SnapshotReadStatus, WatchOutputSchema } from "./datapath_pb.ts";
+import { FRAME_LENGTH_BYTES, watchFrameOf } from "./hot_messages.ts";
 import type { ConnectStore } from "./store.ts";
-import { entryOf } from "./values.ts";
 
-/** The length before each frame, little-endian. A ping is a frame of 0 bytes. */
-const LENGTH_BYTES = 4;
-export const PING = new Uint8Array(LENGTH_BYTES);
+/** A frame of 0 bytes. */
+export const PING = new Uint8Array(FRAME_LENGTH_BYTES);
 
 /** The state of all keys at one moment. */
 export interface WatchedState {
@@ -100,17 +97,7 @@ export class SharedWatch {
   async #read(): Promise<WatchedState> {
     const ranges = await this.#store.read({ space: this.#space, ranges: this.#keys.map(rangeOfKey) });
     const pairs = ranges.map(({ pairs: [pair] }) => pair);
-    const output = create(WatchOutputSchema, {
-      status: SnapshotReadStatus.SR_SUCCESS,
-      keys: pairs.map((pair) => ({
-        changed: true,
-        ...(pair === undefined ? {} : { entryIfChanged: entryOf(pair) }),
-      })),
-    });
-    return {
-      versions: pairs.map((pair) => pair?.version ?? 0).join(" "),
-      frame: framed(toBinary(WatchOutputSchema, output)),
-    };
+    return { versions: pairs.map((pair) => pair?.version ?? 0).join(" "), frame: watchFrameOf(pairs) };
   }
 }
 
@@ -118,11 +105,4 @@ function rangeOfKey(key: Uint8Array): Range {
   const before = new Uint8Array(key.length + 1);
   before.set(key);
   return { from: key, before, limit: 1, reverse: false, select: "pairs" };
-}
-
-function framed(message: Uint8Array): Uint8Array<ArrayBuffer> {
-  const frame = new Uint8Array(LENGTH_BYTES + message.length);
-  new DataView(frame.buffer).setUint32(0, message.length, true);
-  frame.set(message, LENGTH_BYTES);
-  return frame;
 }

@@ -1,25 +1,37 @@
 /**
- * Lets a limited number of tasks run at once. The others wait in their order.
+ * Lets tasks run at once as long as their weights stay within a limit. The others wait in their order.
  *
  * @module
  */
 export class Turns {
   #free: number;
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting: { readonly weight: number; readonly begin: () => void }[] = [];
 
-  constructor(count: number) {
-    this.#free = count;
+  constructor(maxWeight: number) {
+    this.#free = maxWeight;
   }
 
-  async run<Result>(task: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free--;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  /** @param weight at most the limit. A task without weight never waits */
+  async run<Result>(weight: number, task: () => Promise<Result>): Promise<Result> {
+    if (weight === 0 || (weight <= this.#free && this.#waiting.length === 0)) this.#free -= weight;
+    else await new Promise<void>((begin) => this.#waiting.push({ weight, begin }));
     try {
       return await task();
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#free++;
-      else next();
+      this.#free += weight;
+      this.#beginNext();
+    }
+  }
+
+  #beginNext(): void {
+    for (
+      let next = this.#waiting[0];
+      next !== undefined && next.weight <= this.#free;
+      next = this.#waiting[0]
+    ) {
+      this.#waiting.shift();
+      this.#free -= next.weight;
+      next.begin();
     }
   }
 }

@@ -1,12 +1,11 @@
 /**
- * Converts values and pairs between the form of clients and that of the store.
+ * Converts values between the form of clients and that of the store.
  *
  * @module
  */
-import type { Encoding, StoredPair } from "../../../packraft/mod.ts";
-import { type KvEntry, ValueEncoding } from "./datapath_pb.ts";
+import type { Encoding } from "../../../packraft/mod.ts";
+import { ValueEncoding } from "./datapath_pb.ts";
 import { badRequest } from "./refusals.ts";
-import { versionstampOf } from "./versionstamps.ts";
 
 const U64_BYTES = 8;
 /** The first byte of a value that V8 has serialised. The version of the format follows. */
@@ -45,18 +44,4 @@ export function storedValueOf(
 function readableByAll(data: Uint8Array): Uint8Array {
   if (data[0] === V8_MARK && data[1] === 16) data[1] = 15;
   return data;
-}
-
-/**
- * A pair in the form of clients. It is built by hand, because `create` would cost more than all the rest of a long
- * list.
- */
-export function entryOf({ key, value, encoding, version }: StoredPair): KvEntry {
-  return {
-    $typeName: "com.deno.kv.datapath.KvEntry",
-    key,
-    value,
-    encoding: WIRE_ENCODINGS[encoding],
-    versionstamp: versionstampOf(version),
-  };
 }

@@ -3,23 +3,8 @@
  *
  * @module
  */
-import { ByteArena } from "../../../packraft/mod.ts";
-
 const VERSIONSTAMP_BYTES = 10;
-const VERSION_BYTES = 8;
 const TWO_TO_32 = 2 ** 32;
-/** Each pair of an answer has a versionstamp, and none is needed after the answer. */
-const arena = new ByteArena();
-
-export function versionstampOf(version: number): Uint8Array {
-  const bytes = arena.take(VERSIONSTAMP_BYTES);
-  let rest = version;
-  for (let at = VERSION_BYTES - 1; rest > 0; at--) {
-    bytes[at] = rest; // its last eight bits
-    rest = Math.floor(rest / 256);
-  }
-  return bytes;
-}
 
 /**
  * The version that a check asks for. 0 for empty bytes, which mean that the key must not exist. Undefined if the bytes

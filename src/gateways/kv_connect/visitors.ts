@@ -7,6 +7,7 @@
 import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import type { CallerRequest, Callers } from "../callers.ts";
 import type { Clock } from "./clock.ts";
+import type { OwedAnswers } from "./owed_answers.ts";
 import { Refusal } from "./refusals.ts";
 import type { ConnectStore } from "./store.ts";
 import { Watches } from "./watches.ts";
@@ -26,11 +27,13 @@ export interface VisitorsOptions {
 
 export class Visitors {
   readonly #options: VisitorsOptions;
+  readonly #answers: OwedAnswers;
   readonly #known = new Map<Identity, Visitor>();
   readonly #forget: () => void;
 
-  constructor(options: VisitorsOptions) {
+  constructor(options: VisitorsOptions, answers: OwedAnswers) {
     this.#options = options;
+    this.#answers = answers;
     this.#forget = options.callers.access.onChange(() => this.#endUnknown());
   }
 
@@ -71,7 +74,7 @@ export class Visitors {
   #welcome(identity: Identity, token: string): Visitor {
     const { callers, clock, storeFor } = this.#options;
     const store = storeFor(callers.access.isOpen ? undefined : token);
-    const visitor = { identity, store, watches: new Watches(store, clock) };
+    const visitor = { identity, store, watches: new Watches(store, this.#answers, clock) };
     this.#known.set(identity, visitor);
     return visitor;
   }

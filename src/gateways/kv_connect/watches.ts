@@ -7,11 +7,13 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
+import type { ClientLine } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { WatchSchema } from "./datapath_pb.ts";
 import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
 import { decoded } from "./messages.ts";
+import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
 import { Refusal } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import type { ConnectStore } from "./store.ts";
@@ -19,12 +21,16 @@ import type { ConnectStore } from "./store.ts";
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
 const MAX_WATCHES = 10_000;
+/** Deno takes this much of a stream at once in any case. Longer frames are counted until it has taken all of them. */
+const SHORT_FRAME_BYTES = 64 * 1024;
+const NO_FRAME = new Uint8Array();
 /** How often a node with watches checks that it would hear of changes. */
 const CHECK_MS = 5_000;
 
 /** All watches of one node. */
 export class Watches {
   readonly #store: ConnectStore;
+  readonly #answers: OwedAnswers;
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
@@ -32,20 +38,31 @@ export class Watches {
   #cancelCheck: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(store: ConnectStore, clock: Clock) {
+  constructor(store: ConnectStore, answers: OwedAnswers, clock: Clock) {
     this.#store = store;
+    this.#answers = answers;
     this.#clock = clock;
     this.#pace = new FramePace(clock);
   }
 
   /** Begins a watch for a client. Rejects if it cannot; else the first frame follows. */
-  async open(space: string, request: Uint8Array): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
+  async open(
+    space: string,
+    request: Uint8Array,
+    line: ClientLine,
+  ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     const keys = checkWatch(decoded(WatchSchema, request)).keys.map(({ key }) => key);
     if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
       throw new Refusal("overloaded", "this node takes no more watches at the moment");
     }
     const shared = this.#sharedBy(space, keys);
-    const body = new WatchBody(shared, this.#pace, this.#clock, () => this.#bodies.delete(body));
+    const body = new WatchBody(shared, {
+      pace: this.#pace,
+      clock: this.#clock,
+      answers: this.#answers,
+      line,
+      ended: () => this.#bodies.delete(body),
+    });
     this.#bodies.add(body);
     this.#cancelCheck ??= this.#clock.after(CHECK_MS, () => void this.#check());
     try {
@@ -92,34 +109,46 @@ export class Watches {
   }
 }
 
+interface WatchBodyParts {
+  readonly pace: FramePace;
+  readonly clock: Clock;
+  readonly answers: OwedAnswers;
+  readonly line: ClientLine;
+  readonly ended: () => void;
+}
+
 /** The response body of one client. */
 class WatchBody {
   readonly stream: ReadableStream<Uint8Array<ArrayBuffer>>;
   readonly #shared: SharedWatch;
-  readonly #pace: FramePace;
-  readonly #clock: Clock;
+  readonly #parts: WatchBodyParts;
   readonly #leave: () => void;
-  readonly #ended: () => void;
   /** The versions in the last frame. */
   #versions: string | undefined;
   /** The count of changes that the last frame includes. */
   #changeCount = -1;
+  /** A long frame that is on its way. It is finished even after the end: half a frame would be an error. */
+  #leaving: OwedAnswer | undefined;
   #isOver = false;
+  #isCancelled = false;
   #wake: (() => void) | undefined;
 
-  constructor(shared: SharedWatch, pace: FramePace, clock: Clock, ended: () => void) {
+  constructor(shared: SharedWatch, parts: WatchBodyParts) {
     this.#shared = shared;
-    this.#pace = pace;
-    this.#clock = clock;
-    this.#ended = ended;
+    this.#parts = parts;
     this.#leave = shared.join(() => this.#wake?.());
     this.stream = new ReadableStream({
       pull: async (controller) => {
-        const frame = await this.#nextFrame();
-        if (frame === undefined) controller.close();
-        else controller.enqueue(frame);
+        const piece = await this.#nextPiece();
+        if (this.#isCancelled) this.#leaving?.settle();
+        else if (piece === undefined) controller.close();
+        else controller.enqueue(piece);
       },
-      cancel: () => this.end(),
+      cancel: () => {
+        this.#isCancelled = true;
+        this.#leaving?.settle();
+        this.end();
+      },
     }, { highWaterMark: 0 });
   }
 
@@ -131,35 +160,55 @@ class WatchBody {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#leave();
-    this.#ended();
+    this.#parts.ended();
     this.#wake?.();
   }
 
-  /** Waits for the next frame. Resolves to undefined at the end. */
-  async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  /** Waits for a short frame, or a piece of a long one. Resolves to undefined at the end. */
+  async #nextPiece(): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const piece = this.#leaving?.nextPiece();
+    if (piece !== undefined) return piece;
+    this.#leaving?.settle();
+    this.#leaving = undefined;
+    const frame = await this.#nextFrame();
+    if (!(frame instanceof OwedAnswer)) return frame;
+    this.#leaving = frame;
+    return frame.nextPiece();
+  }
+
+  async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
     try {
       while (!this.#isOver && !this.#shared.isOver) {
         if (this.#changeCount !== this.#shared.changeCount) {
-          await this.#pace.turn();
-          this.#changeCount = this.#shared.changeCount;
-          const { versions, frame } = await this.#shared.state();
-          if (versions === this.#versions) continue;
-          this.#versions = versions;
-          return frame;
-        }
-        if (!await this.#isWokenWithin(PING_MS)) return PING;
+          const frame = await this.#frameOfChange();
+          if (frame !== undefined) return frame;
+        } else if (!await this.#isWokenWithin(PING_MS)) return PING;
       }
     } catch {
-      // The store does not answer. The client begins a new watch, and gets the error then.
+      // The store does not answer, or there is no room. The client begins a new watch, and gets the error then.
     }
     this.end();
     return undefined;
   }
 
+  /** Undefined if the client has seen this state. */
+  async #frameOfChange(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
+    const { answers, line, pace } = this.#parts;
+    const before = this.#versions;
+    const frame = await answers.make(line, SHORT_FRAME_BYTES, async () => {
+      await pace.turn();
+      this.#changeCount = this.#shared.changeCount;
+      const { versions, frame } = await this.#shared.state();
+      this.#versions = versions;
+      return versions === before ? NO_FRAME : frame;
+    });
+    return frame === NO_FRAME ? undefined : frame;
+  }
+
   async #isWokenWithin(limitMs: number): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     this.#wake = () => resolve(true);
-    const cancel = this.#clock.after(limitMs, () => resolve(false));
+    const cancel = this.#parts.clock.after(limitMs, () => resolve(false));
     try {
       return await promise;
     } finally {

@@ -97,6 +97,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
     const figures = {
       recent: metrics.recent,
       doors: inside.doors,
+      memory: inside.memory,
       families: () => [
         ...familiesOf(inside, metrics),
         ...familiesOfTraffic(traffic),
