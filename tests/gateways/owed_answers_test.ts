@@ -54,6 +54,10 @@ class Room {
     return [await ask(), await ask(), await ask(), await ask()];
   }
 
+  write(line: Line, done = Promise.resolve()): Promise<void> {
+    return this.answers.whileWriting(line, () => done);
+  }
+
   async passSeconds(seconds: number): Promise<void> {
     for (let second = 0; second < seconds; second++) {
       this.clock.pass(1_000);
@@ -137,7 +141,7 @@ Deno.test("answers that are longer than a share go one at a time, and do not sto
 Deno.test("who takes nothing is closed only while others wait, and later if he has written", async () => {
   const room = new Room();
   const [deaf, writer, slow, other] = await room.fill();
-  for (const { line } of [writer, other]) room.answers.noteWriter(line);
+  for (const { line } of [writer, other]) await room.write(line);
   await room.passSeconds(30);
   const waiting = [await room.ask(SHARE_BYTES), await room.ask(SHARE_BYTES)];
   const passReading = async (seconds: number) => {
@@ -151,17 +155,53 @@ Deno.test("who takes nothing is closed only while others wait, and later if he h
   await passReading(1);
   assertMatch(deaf.line.closedBecause ?? "", /for 5 s while others waited \(limits.frame_timeout_ms\)/);
   assertEquals(waiting.map(({ madeCount }) => madeCount), [2, 1]);
-  await passReading(6);
+  await passReading(7);
   assertEquals(writer.line.closedBecause, undefined);
   await passReading(1);
   assertMatch(writer.line.closedBecause ?? "", /for 12 s while others waited \(limits.idle_timeout_ms\)/);
   assertEquals([waiting.map(({ madeCount }) => madeCount), slow.line.closedBecause], [[2, 2], undefined]);
 });
 
+Deno.test("a connection is not closed while it writes, for its client would write again", async () => {
+  const room = new Room();
+  const [busy, waiting, ...others] = await room.fill();
+  void room.write(waiting.line, new Promise(() => {}));
+  await room.ask(SHARE_BYTES);
+  for (let second = 0; second < 19; second++) {
+    await room.write(busy.line);
+    for (const other of others) owedBy(other).nextPiece();
+    await room.passSeconds(1);
+  }
+  assertEquals([busy.line.closedBecause, waiting.line.closedBecause], [undefined, undefined]);
+});
+
+Deno.test("only those are closed who are in the way, the longest first", async () => {
+  const room = new Room();
+  const paused = await room.ask(1_000);
+  const oversized = await room.ask(2 * SHARE_BYTES);
+  const next = await room.ask(2 * SHARE_BYTES);
+  await room.passSeconds(6);
+  assertMatch(oversized.line.closedBecause ?? "", /took nothing/);
+  assertEquals([next.madeCount, paused.line.closedBecause], [2, undefined]);
+
+  await room.ask(SHARE_BYTES);
+  await room.ask(SHARE_BYTES);
+  const last = await room.ask(1_000);
+  await room.passSeconds(6);
+  assertMatch(next.line.closedBecause ?? "", /took nothing/);
+  assertEquals([last.madeCount, paused.line.closedBecause], [2, undefined]);
+});
+
+Deno.test("a frame that is not taken does not keep the longest answer from its connection", async () => {
+  const room = new Room();
+  const { line } = await room.ask(1_000);
+  assertEquals(owedBy(await room.ask(3 * ROOM_BYTES, line)).byteCount, 3 * ROOM_BYTES);
+});
+
 Deno.test("a client is not closed because the store is slow to answer again", async () => {
   const room = new Room();
   const [first, ...others] = await room.fill();
-  for (const { line } of others) room.answers.noteWriter(line);
+  for (const { line } of others) await room.write(line);
   const patient = await room.ask((count) =>
     count === 1 ? Promise.resolve(SHARE_BYTES) : new Promise(() => {})
   );

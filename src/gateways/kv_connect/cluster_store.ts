@@ -105,8 +105,15 @@ export class ClusterStore implements ConnectStore {
     for (const { calls } of [{ calls: this.#calls }, ...this.#forWatches]) calls.close();
   }
 
+  /** The time in line counts. Those in front have less left, so none waits there beyond its own time. */
   async #readInTurn(turns: Turns, read: Read) {
-    return (await turns.run(entriesOf(read), () => told(this.#calls.read(read)))).ranges;
+    const deadlineMs = this.#platform.now() + PATIENCE_MS;
+    const { ranges } = await turns.run(entriesOf(read), () => {
+      const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());
+      if (timeoutMs > 0) return told(this.#calls.read(read, { timeoutMs }));
+      throw new NotDoneError(`waited ${PATIENCE_MS / 1_000} s behind other reads; nothing was done`);
+    });
+    return ranges;
   }
 
   #connectionForWatch(): WatchConnection {

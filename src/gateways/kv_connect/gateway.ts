@@ -138,9 +138,10 @@ export class KvConnectGateway implements Databases {
         void whenSent().then(answer.settle);
         return new Response(streamOf(answer), { headers: MESSAGE_HEADERS });
       }
-      case "atomic_write":
-        this.#answers.noteWriter(line);
-        return new Response(await answerWrite(store, space, body), { headers: MESSAGE_HEADERS });
+      case "atomic_write": {
+        const answer = await this.#answers.whileWriting(line, () => answerWrite(store, space, body));
+        return new Response(answer, { headers: MESSAGE_HEADERS });
+      }
       case "watch":
         return new Response(await watches.open(space, body, line), { headers: WATCH_HEADERS });
     }

@@ -5,11 +5,12 @@
  * away, and made again when there is room. That is safe, because only reads have long answers. Short answers never
  * wait.
  *
- * One connection may hold a quarter of the room. An answer that is longer than that counts as that quarter, and there
- * is only one of these at a time: a read can bring 67 MB, and must not be impossible or stop all others.
+ * A connection that holds a quarter of the room gets no more. An answer that is longer than that counts as that quarter,
+ * and there is only one of these at a time: a read can bring 67 MB, and must not be impossible or stop all others.
  *
- * Only closing a connection makes Deno let go of an answer. That is done if it takes nothing while others wait. A
- * connection that has written gets more time: its client would send again a write whose answer was lost.
+ * Only closing a connection makes Deno let go of an answer. That is done if the answer stalls and is in the way of
+ * others. But a client sends again a write whose answer was lost. So a connection that writes is not closed, and one
+ * that has written gets a long time to take those answers.
  *
  * @module
  */
@@ -66,6 +67,15 @@ interface Waiting {
   readonly reject: (refusal: Refusal) => void;
 }
 
+/** What is known of one connection. */
+interface Account {
+  bytes: number;
+  hasWritten: boolean;
+  writesUnderWay: number;
+  /** Whether a write has ended since the last sweep. */
+  isFresh: boolean;
+}
+
 export class OwedAnswers {
   readonly #clock: Clock;
   readonly #roomBytes: number;
@@ -73,8 +83,7 @@ export class OwedAnswers {
   readonly #limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly #owed = new Set<OwedAnswer>();
   readonly #waiting = new Set<Waiting>();
-  readonly #bytesOfLines = new WeakMap<ClientLine, number>();
-  readonly #writers = new WeakSet<ClientLine>();
+  readonly #accounts = new WeakMap<ClientLine, Account>();
   #bytes = 0;
   /** How many answers are longer than the share of a connection. */
   #oversizedCount = 0;
@@ -92,8 +101,17 @@ export class OwedAnswers {
     return this.#bytes;
   }
 
-  noteWriter(line: ClientLine): void {
-    this.#writers.add(line);
+  /** Keeps a connection open while one of its writes is under way. */
+  async whileWriting<Result>(line: ClientLine, write: () => Promise<Result>): Promise<Result> {
+    const account = this.#accountOf(line);
+    account.hasWritten = true;
+    account.writesUnderWay++;
+    try {
+      return await write();
+    } finally {
+      account.writesUnderWay--;
+      account.isFresh = true;
+    }
   }
 
   /**
@@ -134,15 +152,28 @@ export class OwedAnswers {
     }
   }
 
-  /** The test of the whole does not ask for the length, so that shorter answers do not pass a long one for ever. */
   #hasRoom(line: ClientLine, byteCount: number): boolean {
-    return this.#bytes + this.#lineBytes <= this.#roomBytes &&
-      (byteCount <= this.#lineBytes || this.#oversizedCount === 0) && this.#isWithinShare(line, byteCount);
+    return !this.#isFull && this.#isWithinShare(line) &&
+      (byteCount <= this.#lineBytes || this.#oversizedCount === 0);
   }
 
-  #isWithinShare(line: ClientLine, byteCount: number): boolean {
-    const held = this.#bytesOfLines.get(line) ?? 0;
-    return held === 0 || held + byteCount <= this.#lineBytes;
+  /** It does not ask for a length, so that shorter answers do not pass a long one for ever. */
+  get #isFull(): boolean {
+    return this.#bytes + this.#lineBytes > this.#roomBytes;
+  }
+
+  /** Nor does this: the frame of a watch that a program has paused must not keep out a long list. */
+  #isWithinShare(line: ClientLine): boolean {
+    return this.#accountOf(line).bytes < this.#lineBytes;
+  }
+
+  #accountOf(line: ClientLine): Account {
+    let account = this.#accounts.get(line);
+    if (account === undefined) {
+      account = { bytes: 0, hasWritten: false, writesUnderWay: 0, isFresh: false };
+      this.#accounts.set(line, account);
+    }
+    return account;
   }
 
   #add(line: ClientLine, byteCount: number, bytes?: Bytes): OwedAnswer {
@@ -159,12 +190,13 @@ export class OwedAnswers {
   #count({ line, byteCount }: OwedAnswer, sign: 1 | -1): void {
     const bytes = sign * Math.min(byteCount, this.#lineBytes);
     this.#bytes += bytes;
-    this.#bytesOfLines.set(line, (this.#bytesOfLines.get(line) ?? 0) + bytes);
+    this.#accountOf(line).bytes += bytes;
     if (byteCount > this.#lineBytes) this.#oversizedCount += sign;
   }
 
   #letIn(): void {
     for (const waiting of this.#waiting) {
+      if (this.#isFull) return;
       if (!this.#hasRoom(waiting.line, waiting.byteCount)) continue;
       this.#waiting.delete(waiting);
       waiting.resolve(this.#add(waiting.line, waiting.byteCount));
@@ -172,14 +204,16 @@ export class OwedAnswers {
   }
 
   #sweep(): void {
-    // Whoever waits behind his own answers has nobody to blame.
-    const isWanted = this.#waiting.values().some(({ line, byteCount }) =>
-      this.#isWithinShare(line, byteCount)
-    );
-    for (const owed of [...this.#owed]) {
-      owed.stalledMs = isWanted && owed.isMade ? owed.stalledMs + SWEEP_MS : 0;
-      if (this.#owed.has(owed)) this.#maybeClose(owed);
+    const all = [...this.#owed].sort((one, other) => other.byteCount - one.byteCount);
+    let isInTheWay = this.#hindrances();
+    for (const owed of all) {
+      const { writesUnderWay, isFresh } = this.#accountOf(owed.line);
+      const isStalled = this.#owed.has(owed) && owed.isMade && writesUnderWay === 0 && !isFresh;
+      owed.stalledMs = isStalled && isInTheWay(owed) ? owed.stalledMs + SWEEP_MS : 0;
+      // The longest go first, and that may be enough.
+      if (this.#maybeClose(owed)) isInTheWay = this.#hindrances();
     }
+    for (const { line } of all) this.#accountOf(line).isFresh = false;
     for (const waiting of this.#waiting) {
       waiting.waitedMs += SWEEP_MS;
       if (waiting.waitedMs < PATIENCE_MS) continue;
@@ -190,12 +224,22 @@ export class OwedAnswers {
       : this.#clock.after(SWEEP_MS, () => this.#sweep());
   }
 
-  #maybeClose({ line, stalledMs }: OwedAnswer): void {
-    const [limitMs, setting] = this.#writers.has(line)
+  /** Tells of an answer whether somebody waits because of it. */
+  #hindrances(): (owed: OwedAnswer) => boolean {
+    // Whoever waits behind his own answers has nobody to blame.
+    const isWanted = this.#waiting.values().some(({ line }) => this.#isWithinShare(line));
+    // Where the room is not full, they wait for the one place of an oversized answer.
+    const leastBytes = this.#isFull ? 0 : this.#lineBytes + 1;
+    return ({ byteCount }) => isWanted && byteCount >= leastBytes;
+  }
+
+  /** Returns whether it has closed the connection. */
+  #maybeClose({ line, stalledMs }: OwedAnswer): boolean {
+    const [limitMs, setting] = this.#accountOf(line).hasWritten
       ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
       : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
     // The first sweep may have come right after a piece was taken.
-    if (stalledMs <= limitMs) return;
+    if (stalledMs <= limitMs) return false;
     line.closeAsStalled(
       `took nothing of an answer for ${limitMs / 1_000} s while others waited (limits.${setting})`,
     );
@@ -203,6 +247,7 @@ export class OwedAnswers {
       if (waiting.line === line) this.#refuse(waiting, "the connection is closed");
     }
     for (const owed of [...this.#owed]) if (owed.line === line) owed.settle();
+    return true;
   }
 
   #refuse(waiting: Waiting, why: string): void {

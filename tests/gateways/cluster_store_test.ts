@@ -1,0 +1,36 @@
+/**
+ * The store of a cluster that cannot be reached, on a clock that the test moves.
+ *
+ * @module
+ */
+import { assertEquals, assertInstanceOf } from "@std/assert";
+import { ClusterStore } from "../../src/gateways/kv_connect/cluster_store.ts";
+import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
+import { FakeTime } from "../client/fake_time.ts";
+
+const LIST = {
+  space: "default",
+  ranges: [{
+    from: Uint8Array.of(0),
+    before: Uint8Array.of(255),
+    limit: 100,
+    reverse: false,
+    select: "pairs",
+  }],
+} as const;
+
+Deno.test("reads that wait for their turn give up after 20 s, as the first ones do", async () => {
+  const time = new FakeTime();
+  const store = new ClusterStore({ host: "node", port: 1 }, time);
+  const errors: unknown[] = [];
+  for (let count = 0; count < 40; count++) store.read(LIST).catch((error) => errors.push(error));
+  const passUpTo = async (ms: number) => {
+    while (time.now() < ms) await time.pass(250);
+  };
+  await passUpTo(19_000);
+  assertEquals(errors.length, 0);
+  await passUpTo(21_000);
+  assertEquals(errors.length, 40);
+  for (const error of errors) assertInstanceOf(error, NotDoneError);
+  store.close();
+});
