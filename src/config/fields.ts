@@ -126,9 +126,11 @@ export class Table {
   #wholeNumber(key: string, value: unknown, limits: { min: number; max: number; what: string }): number {
     const wanted = `give ${limits.min} to ${limits.max}`;
     if (value === undefined) throw this.missing(key, wanted);
-    const isRight = typeof value === "number" && Number.isSafeInteger(value) &&
-      value >= limits.min && value <= limits.max;
-    if (!isRight) throw this.wrong(key, `is not ${limits.what}; ${wanted}`, value);
+    if (typeof value !== "number" || !Number.isSafeInteger(value)) {
+      throw this.wrong(key, `is not ${limits.what}; ${wanted}`, value);
+    }
+    if (value < limits.min) throw this.wrong(key, `is too small; ${wanted}`, value);
+    if (value > limits.max) throw this.wrong(key, `is too large; ${wanted}`, value);
     return value;
   }
 

@@ -168,11 +168,12 @@ export class ClientListener {
 
   /** The memory that clients make this node hold. */
   get memory(): readonly ShareReport[] {
-    const { clientFrameBytes, requestBytes, answerBytes } = this.#options.shares;
+    const { shares: { clientFrameBytes, requestBytes, answerBytes, oldDataBytes }, machine } = this.#options;
     return [
       { share: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
       { share: "requests", bytes: this.#pending.bytes, limitBytes: requestBytes },
       { share: "answers", bytes: this.#writing.unread.bytes, limitBytes: answerBytes },
+      { share: "old_data", bytes: Math.max(0, machine.surplusBytes ?? 0), limitBytes: oldDataBytes },
     ];
   }
 

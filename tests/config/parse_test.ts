@@ -125,12 +125,12 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
   [
     "a port out of range",
     NODE_1 + NODE_2.replace("8002", "70000"),
-    "f:9: nodes[2].peer_port = 70000 is not a port; give 1 to 65535",
+    "f:9: nodes[2].peer_port = 70000 is too large; give 1 to 65535",
   ],
   [
     "port 0",
     NODE_1.replace("9001", "0"),
-    "f:5: nodes[1].client_port = 0 is not a port; give 1 to 65535",
+    "f:5: nodes[1].client_port = 0 is too small; give 1 to 65535",
   ],
   [
     "a port in quotes",
@@ -165,7 +165,7 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
   [
     "a limit that would keep everybody out",
     `[limits]\nnew_connections = 0\n${NODE_1}`,
-    "f:2: limits.new_connections = 0 is not a whole number; give 8 to 100000",
+    "f:2: limits.new_connections = 0 is too small; give 8 to 100000",
   ],
   [
     "a misspelled table",
@@ -204,7 +204,7 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
     NODE_1 + NODE_2.replace("id = 2", "id = 1"),
     "f:7: nodes[2].id = 1 is the id of nodes[1] too; give each node its own",
   ],
-  ["id 0", NODE_1.replace("id = 1", "id = 0"), "f:2: nodes[1].id = 0 is not a node id; give 1 to 65535"],
+  ["id 0", NODE_1.replace("id = 1", "id = 0"), "f:2: nodes[1].id = 0 is too small; give 1 to 65535"],
   [
     "an address that two nodes have",
     NODE_1 + NODE_2.replace("8002", "8001"),
@@ -249,7 +249,7 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
   [
     "a linger for longer than the other side waits",
     `[cluster]\nlinger_ms = 5000\n${NODE_1}`,
-    "f:2: cluster.linger_ms = 5000 is not a whole number of milliseconds; give 0 to 4000",
+    "f:2: cluster.linger_ms = 5000 is too large; give 0 to 4000",
   ],
   [
     "an election timeout upside down",
@@ -270,7 +270,7 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
   [
     "a negative heartbeat",
     `[cluster]\nheartbeat_ms = -30\n${NODE_1}`,
-    "f:2: cluster.heartbeat_ms = -30 is not a whole number of milliseconds; give 1 to 10000",
+    "f:2: cluster.heartbeat_ms = -30 is too small; give 1 to 10000",
   ],
   [
     "half a millisecond",
@@ -330,7 +330,7 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
   [
     "the line after a multi-line string with a bracket and a key in it",
     `[cluster]\nid = """\n[x]\nid = 3"""\nheartbeat_ms = 0\n${NODE_1}`,
-    "f:5: cluster.heartbeat_ms = 0 is not a whole number of milliseconds; give 1 to 10000",
+    "f:5: cluster.heartbeat_ms = 0 is too small; give 1 to 10000",
   ],
 ];
 
