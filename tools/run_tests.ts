@@ -22,13 +22,16 @@ const LONG_SIMULATIONS = [
   "mutants_test.ts",
   "role_wishes_test.ts",
   "shrink_test.ts",
+  "sim_command_test.ts",
   "sim_jobs_test.ts",
   "story_test.ts",
 ];
 /** Thousands of broken frames and of crashes, and waits for certificates and for a process. */
 const LONG_PARTS = [
+  "tests/client/caller_test.ts",
   "tests/client/tls_test.ts",
   "tests/packraft/fuzz_test.ts",
+  "tests/storage/damage_test.ts",
   "tests/storage/history_test.ts",
   "tests/tidy/test_lanes_test.ts",
 ];
@@ -105,10 +108,11 @@ const STAGES: readonly Stage[] = [
     lanes: IS_ALL ? 1 : 2,
   },
   {
-    name: "real processes, and the types of all that there is",
+    name: "real processes",
     jobs: [
-      { name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS },
-      ...(IS_ALL ? [withoutPermissions()] : []),
+      ...(IS_ALL
+        ? [{ name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS }, withoutPermissions()]
+        : []),
       ...largestFirst([
         ...WAITING_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
         ...(IS_ALL
@@ -161,7 +165,7 @@ function report(outcomes: readonly Outcome[]): void {
   console.log(`\n${sum("passed")} passed, ${sum("failed")} failed`);
 }
 
-/** Types are checked once for all, and not by each of these. Deno's own KV is there to compare with. */
+/** `deno task check` checks the types once for all, and not each of these. Deno's own KV is there to compare with. */
 function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
   const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv", SEEDED];
   const limitMs = args.length === 1 ? FILE_LIMIT_MS : FOLDERS_LIMIT_MS;
