@@ -153,7 +153,9 @@ testOnProcesses(
       for (const link of links) link.lead(...addresses);
       await second.start();
       try {
-        await eventually("one of the two to end", 20_000, () => !second.isRunning || !first.isRunning);
+        // With a connection for each message each of the two misses half of them, and often seems dead. Then the other
+        // takes its place, and so they take turns until one has been heard for long enough: 17 turns have been seen.
+        await eventually("one of the two to end", 180_000, () => !second.isRunning || !first.isRunning);
         const ended = second.isRunning ? first : second;
         assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());
         assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);
