@@ -72,7 +72,7 @@ export async function measureStrangers(
   for (let at = 0; at < KEYS; at += 500) await putSome(client, at, 500);
   const term = await termOf(cluster, node);
   const alone = await writeFor(seconds, client, node);
-  const beforeMb = memoryMb(node, "VmRSS");
+  const beforeMb = node.memoryMb("VmRSS");
   Deno.writeTextFileSync(`/proc/${node.pid}/clear_refs`, "5"); // the highest memory counts from now on
   const strangers: Deno.TcpConn[] = [];
   const kinds = [
@@ -85,11 +85,11 @@ export async function measureStrangers(
     for (let i = 0; i < count; i++) void befriend(node, use, strangers);
   }
   const beside = await writeFor(seconds, client, node);
-  const highestMb = memoryMb(node, "VmHWM");
+  const highestMb = node.memoryMb("VmHWM");
   for (const stranger of strangers) close(stranger);
   await sleep(afterwardsMs);
   const terms = await termOf(cluster, node) - term;
-  return { beforeMb, highestMb, afterwardsMb: memoryMb(node, "VmRSS"), alone, beside, terms };
+  return { beforeMb, highestMb, afterwardsMb: node.memoryMb("VmRSS"), alone, beside, terms };
 }
 
 async function writeFor(seconds: number, client: DraftyClient, leader: NodeProcess): Promise<Writing> {
@@ -176,12 +176,6 @@ function close(connection: Deno.TcpConn): void {
   }
 }
 
-/** From `/proc/PID/status`: VmRSS is what the process has now, VmHWM the most that it ever had. */
-function memoryMb({ pid }: NodeProcess, name: "VmRSS" | "VmHWM"): number {
-  const status = Deno.readTextFileSync(`/proc/${pid}/status`);
-  return Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / 1024;
-}
-
 const GOOD_CLIENTS = 16;
 
 /** How a leader does while something goes on around it. */
@@ -206,8 +200,8 @@ export async function measureCrowd(count: number, port: PortName, seconds: numbe
   const stretch = async (when: Stretch["when"]): Promise<Stretch> => ({
     when,
     ...await loadFor(seconds, cluster),
-    memoryMb: memoryMb(node, "VmRSS"),
-    highestMb: memoryMb(node, "VmHWM"),
+    memoryMb: node.memoryMb("VmRSS"),
+    highestMb: node.memoryMb("VmHWM"),
     term: await termOf(cluster, node),
     longTurns: await longTurnsOf(`http://${host}:${httpPort}/metrics`),
   });

@@ -20,14 +20,9 @@ import { StoreCalls } from "../../client/store/mod.ts";
 import { Gathering } from "./gathering.ts";
 import { JoinedReads } from "./joined_reads.ts";
 import { badRequest, Refusal } from "./refusals.ts";
-import { type ConnectStore, NotDoneError, UnknownOutcomeError } from "./store.ts";
+import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
 import { Turns } from "./turns.ts";
 
-/**
- * Proxies give up after thirty seconds or more, with a 5xx that makes clients send a write again. So the gateway gives
- * up earlier.
- */
-const PATIENCE_MS = 20_000;
 /**
  * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
  * answers would queue up until this client takes the node for stalled and asks again, and writes would wait behind them.

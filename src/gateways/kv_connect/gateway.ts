@@ -136,7 +136,7 @@ export class KvConnectGateway implements Databases {
         );
         if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers: MESSAGE_HEADERS });
         void whenSent().then(answer.settle);
-        return new Response(streamOf(answer), { headers: MESSAGE_HEADERS });
+        return new Response(answer.stream(), { headers: MESSAGE_HEADERS });
       }
       case "atomic_write": {
         const answer = await this.#answers.whileWriting(line, () => answerWrite(store, space, body));
@@ -168,16 +168,6 @@ export class KvConnectGateway implements Databases {
       );
     }
   }
-}
-
-function streamOf(answer: OwedAnswer): ReadableStream<Uint8Array<ArrayBuffer>> {
-  return new ReadableStream({
-    pull(controller) {
-      const piece = answer.nextPiece();
-      if (piece === undefined) controller.close();
-      else controller.enqueue(piece);
-    },
-  }, { highWaterMark: 0 });
 }
 
 /** Where any token will do, each client keeps its own: it may be that of another cluster, and is nobody else's business. */

@@ -18,6 +18,7 @@ import type { Limits } from "../../config/mod.ts";
 import type { ClientLine } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { Refusal } from "./refusals.ts";
+import { PATIENCE_MS } from "./store.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -25,8 +26,6 @@ const LINE_PART = 1 / 4;
 /** Deno takes about this much of a stream ahead of the socket. */
 const PIECE_BYTES = 64 * 1024;
 const SWEEP_MS = 1_000;
-/** As long as a request waits for a leader. */
-const PATIENCE_MS = 20_000;
 
 /** An answer that counts until it is settled. */
 export class OwedAnswer {
@@ -55,6 +54,17 @@ export class OwedAnswer {
     this.#rest = rest !== undefined && rest.length > PIECE_BYTES ? rest.subarray(PIECE_BYTES) : undefined;
     this.stalledMs = 0;
     return rest?.slice(0, PIECE_BYTES);
+  }
+
+  /** All pieces, each when it is asked for. */
+  stream(): ReadableStream<Bytes> {
+    return new ReadableStream({
+      pull: (controller) => {
+        const piece = this.nextPiece();
+        if (piece === undefined) controller.close();
+        else controller.enqueue(piece);
+      },
+    }, { highWaterMark: 0 });
   }
 }
 

@@ -6,6 +6,12 @@
  */
 import type { Atomic, AtomicResult, Read, StoredPair } from "../../../packraft/mod.ts";
 
+/**
+ * Proxies give up after thirty seconds or more, with a 5xx that makes clients send a write again. So the gateway gives
+ * up earlier.
+ */
+export const PATIENCE_MS = 20_000;
+
 export interface ConnectStore {
   /** A linearizable read. Resolves to the pairs of each range; all together may take 70 MB. */
   read(read: Read): Promise<readonly { readonly pairs: readonly StoredPair[] }[]>;
