@@ -43,6 +43,8 @@ export class Membership {
   readonly #random: Random;
   /** A node whose new address the others may not know yet. */
   #moving: NodeId = 0;
+  /** Removed nodes that were started once more. A second start would help no more than the first. */
+  readonly #calledBack = new Set<NodeId>();
 
   constructor(world: MembershipWorld, operator: Operator, random: Random) {
     this.#world = world;
@@ -108,6 +110,26 @@ export class Membership {
     machine.moveTo(machine.port - 1);
     machine.start();
     return true;
+  }
+
+  /**
+   * A moved cluster waits for a removed node as long as no member knows that the removal is committed. The operator
+   * does what `docs/operations.md` says: starts that node with the directory that it had. Returns whether there was one.
+   */
+  maybeStartRemoved(): boolean {
+    const views = this.#world.machines.flatMap((machine) => machine.view() ?? []);
+    if (!views.some(({ role }) => role === "rejoining")) return false;
+    const [committed] = this.#world.configurationsInPlay();
+    const isIn = (one: Configuration | undefined, node: NodeId) => one?.members.some(({ id }) => id === node);
+    const awaited = this.#world.machines.filter(({ id, isUp }) =>
+      !isUp && !isIn(committed, id) && !this.#calledBack.has(id) &&
+      views.every(({ committedConfiguration }) => isIn(committedConfiguration, id))
+    );
+    for (const machine of awaited) {
+      this.#calledBack.add(machine.id);
+      machine.recoverFully();
+    }
+    return awaited.length > 0;
   }
 
   #add(node: NodeId): void {

@@ -141,7 +141,7 @@ export function livenessPhase(world: World, random: Random): void {
   let startMs = world.queue.nowMs;
   while (!world.advanceUntil(() => isServed, LIVENESS_LIMIT_MS)) {
     startMs = world.queue.nowMs;
-    if (world.membership.maybeMoveBack()) continue;
+    if (world.membership.maybeMoveBack() || world.membership.maybeStartRemoved()) continue;
     throw new Violation(
       "availability",
       `nodes ${core.join(", ")} served no write within ${LIVENESS_LIMIT_MS} ms`,

@@ -74,6 +74,7 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
   1250007187: "the same while a second one moves: the operator has to start that one at its old address",
   1250018399:
     "a node with a full disk went on after the cluster was moved, and the simulator took it for sound",
+  1270003974: "a leader removes itself and ends before the others know of the commit; then all are moved",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
