@@ -67,6 +67,8 @@ export class ServerState {
   readonly toldEnds = new Set<"term" | "entry">();
   /** How often it has waited in vain for a leader, since it knows that it must not lead itself. */
   waitsInDebt = 0;
+  /** When it was lately told that a later life of its node has begun (`lives.ts`). */
+  supersededMs: number[] = [];
   /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
   isVouchedFor = false;
   /** Since the start of this life, by the clock that measures ages (`ages.ts`). */

@@ -154,8 +154,8 @@ testOnProcesses(
       await second.start();
       try {
         // With a connection for each message each of the two misses half of them, and often seems dead. Then the other
-        // takes its place, and so they take turns until one has been heard for long enough: 17 turns have been seen.
-        await eventually("one of the two to end", 180_000, () => !second.isRunning || !first.isRunning);
+        // takes its place: they take turns, until one has lost its place for the third time.
+        await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
         const ended = second.isRunning ? first : second;
         assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());
         assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);

@@ -296,6 +296,21 @@ Deno.test("an answer that is old does not make it give up: who gave it may remem
   assertEquals(node.view.role, "rejoining");
 });
 
+Deno.test("a node runs elsewhere if another takes its place three times in a short while, and not if that is rare", () => {
+  const endsOf = (timeoutsApart: number) => {
+    const node = new Forgetful("lost");
+    return [10, 20, 30].map((life) => {
+      node.receive(2, rejoinResponse({ term: 4, round: node.round, isAdmitted: true, life }));
+      node.wait(timeoutsApart * ELECTION_MAX_MS);
+      node.receive(2, { type: "LifeNotice", term: 4, life: life + 1, hasForgotten: false });
+      assertEquals(node.view.role, "rejoining");
+      return node.events.some(({ kind }) => kind === "runsElsewhere");
+    });
+  };
+  assertEquals(endsOf(5), [false, false, true]);
+  assertEquals(endsOf(30), [false, false, false]);
+});
+
 Deno.test("a node runs elsewhere if one leader says so for long, and not if two say so for a moment", () => {
   const node = new Forgetful("lost");
   const isEndedBy = (leader: number, term: number) => {
