@@ -8,6 +8,9 @@
  * majority decides who is wrong: if it agrees with the leader, the leader tells the follower; if it does not, the
  * leader itself has diverged. A server that has diverged stops.
  *
+ * A follower that starts again makes its state anew, and may make another one of the same entries: its program may have
+ * changed. So the search first asks again for the last entry after which both were equal.
+ *
  * If two voters differ, or two and two, there is no majority, and either state may be the only good one. Then the
  * leader stops, because its state is the one that clients see, and tells nobody that they are wrong. Each start makes
  * the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again once it has led,
@@ -25,8 +28,10 @@ import type { NodeId } from "./types.ts";
 const MAX_UNANSWERED = 16;
 
 /** The entry to ask a follower about, or 0 for none. */
-export function hashIndexFor(leader: Leader, { agreesUpTo, differsAt }: StateComparison): number {
+export function hashIndexFor(leader: Leader, compared: StateComparison): number {
+  const { agreesUpTo, differsAt, isAgreementOld } = compared;
   if (differsAt === 0) return leader.hashIndex;
+  if (isAgreementOld) return agreesUpTo;
   return differsAt - agreesUpTo > 1 ? Math.floor((agreesUpTo + differsAt) / 2) : differsAt;
 }
 
@@ -59,27 +64,38 @@ export function compareStates(
   compared.unanswered = 0;
   // One answer may itself be damaged: nobody stops unless the follower says the same twice.
   const isConfirmed = own !== stateHash && hashIndex === compared.differsAt;
-  if (own !== stateHash) {
-    if (compared.differsAt === 0 || hashIndex < compared.differsAt) compared.differsAt = hashIndex;
-  } else {
-    // The states are equal where they differed: the follower has ended, and has come back with the right state.
-    if (hashIndex >= compared.differsAt) compared.differsAt = 0;
-    compared.agreesUpTo = Math.max(compared.agreesUpTo, hashIndex);
-  }
+  if (own !== stateHash) noteDifference(compared, hashIndex);
+  else noteAgreement(compared, hashIndex);
   if (compared.differsAt === 0) return;
   // The leader does not ask for hashes that it no longer has itself.
-  compared.agreesUpTo = Math.max(
-    compared.agreesUpTo,
-    Math.min(state.stateHashes.after, compared.differsAt - 1),
-  );
-  if (isConfirmed && compared.differsAt - compared.agreesUpTo === 1) judge(state, leader, from, compared);
+  const forgottenUpTo = Math.min(state.stateHashes.after, compared.differsAt - 1);
+  if (forgottenUpTo >= compared.agreesUpTo) searchAfter(compared, forgottenUpTo);
+  const isFirst = !compared.isAgreementOld && compared.differsAt - compared.agreesUpTo === 1;
+  if (isConfirmed && isFirst) judge(state, leader, from, compared);
+}
+
+function noteDifference(compared: StateComparison, index: number): void {
+  if (index <= compared.agreesUpTo) searchAfter(compared, 0);
+  else if (compared.differsAt === 0) compared.isAgreementOld = true;
+  if (compared.differsAt === 0 || index < compared.differsAt) compared.differsAt = index;
+}
+
+function noteAgreement(compared: StateComparison, index: number): void {
+  // The states are equal where they differed: the follower has ended, and has come back with the right state.
+  if (index >= compared.differsAt) compared.differsAt = 0;
+  if (index >= compared.agreesUpTo) searchAfter(compared, index);
+}
+
+function searchAfter(compared: StateComparison, index: number): void {
+  compared.agreesUpTo = index;
+  compared.isAgreementOld = false;
 }
 
 /** A follower that was restored from a snapshot not long ago has no hashes from before it: the search ends there. */
 function noteUnanswered(leader: Leader, compared: StateComparison): void {
   if (compared.differsAt === 0 || ++compared.unanswered < MAX_UNANSWERED) return;
   compared.unanswered = 0;
-  compared.agreesUpTo = Math.min(hashIndexFor(leader, compared), compared.differsAt - 1);
+  searchAfter(compared, Math.min(hashIndexFor(leader, compared), compared.differsAt - 1));
 }
 
 /** The leader knows the first difference, and it knows whom it asked. Now it decides who is wrong. */

@@ -67,6 +67,8 @@ interface Inflight {
 export interface StateComparison {
   /** The highest index after which both are known to be equal, or that can no longer be told. */
   agreesUpTo: number;
+  /** Whether `agreesUpTo` is from before the difference showed. The follower may have started again since. */
+  isAgreementOld: boolean;
   /** The lowest index after which they are known to differ, or 0. */
   differsAt: number;
   /** How many answers in a row did not have the hash that was asked for. */
@@ -112,7 +114,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     doubt: undefined,
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,
-    comparison: { agreesUpTo: 0, differsAt: 0, unanswered: 0, divergesAt: 0 },
+    comparison: { agreesUpTo: 0, isAgreementOld: false, differsAt: 0, unanswered: 0, divergesAt: 0 },
   };
 }
 

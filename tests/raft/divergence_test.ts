@@ -120,6 +120,23 @@ Deno.test("a leader that was wrong makes its state anew when it starts again, an
   assertEquals([cluster.eventsOf("disputed").length, verdicts(cluster)], [before, []]);
 });
 
+for (const moreCount of [0, 5]) {
+  Deno.test(`a follower that agreed, and makes another state of the same log when it starts, is told the entry (${moreCount} writes meanwhile)`, () => {
+    const hashes: Record<NodeId, (index: number) => number> = { 1: sound, 2: sound, 3: sound };
+    const cluster = new TestCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
+    cluster.elect(1);
+    for (let token = 1; token <= 30; token++) cluster.commit(1, token);
+    beat(cluster, 5);
+    cluster.crash(3);
+    for (let token = 100; token < 100 + moreCount; token++) cluster.commit(1, token);
+    beat(cluster, 3);
+    hashes[3] = wrongFrom(9);
+    cluster.restart(3);
+    beat(cluster, 20);
+    assertEquals(verdicts(cluster).slice(0, 2), [[1, 3, 9], [3, 3, 9]]);
+  });
+}
+
 Deno.test("a third that does not answer leaves it open who is wrong; when it is back, it is known", () => {
   const cluster = clusterWith(3, 30, { 2: wrongFrom(9) });
   cluster.crash(3);
