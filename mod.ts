@@ -18,7 +18,6 @@ import type { NodeOptions, RunningNode } from "./node.ts";
 export * from "./src/client/mod.ts";
 export * from "./src/config/mod.ts";
 export * as packraft from "./packraft/mod.ts";
-export { DraftyError, type Fault } from "./packraft/mod.ts";
 export { VERSION } from "./src/version.ts";
 export type * from "./node.ts";
 

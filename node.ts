@@ -11,7 +11,7 @@
  *
  * @module
  */
-export { DraftyError, type Fault } from "./packraft/mod.ts";
+export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/mod.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/explanation/advice.ts";

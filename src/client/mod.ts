@@ -4,6 +4,7 @@
  *
  * @module
  */
+export { DraftyError, type Fault } from "../../packraft/mod.ts";
 export { DraftyClient } from "./client.ts";
 export type { Answers, Happened, ReadAge, StalePairs, StaleRead } from "./read_results.ts";
 export { tlsPlatform } from "./tls.ts";
@@ -49,10 +50,16 @@ export {
 } from "./platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./runtimes.ts";
 export type {
+  AgeFields,
+  Atomic,
+  AtomicResult,
+  Check,
   ClusterFields,
   Configuration,
   ConsoleResponse,
   Encoding,
+  EndFields,
+  Endpoint,
   EventReport,
   ExplainResponse,
   FollowerReport,
@@ -60,17 +67,24 @@ export type {
   MemberAddress,
   Membership,
   MembersResponse,
+  Mutation,
+  News,
   PaceReport,
   Pair,
   PingResponse,
+  Range,
+  Read,
   RoleName,
   SightResponse,
   SnapshotResponse,
   SpaceReport,
   StatusResponse,
+  StoreCommands,
+  StoredPair,
   TrafficReport,
   VoteRefusal,
   VoteReport,
+  Watch,
 } from "../../packraft/mod.ts";
 export * from "./store/mod.ts";
 export * from "./deno_kv/mod.ts";

@@ -30,8 +30,11 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
 
 testOnProcesses("whatever a program can import says what it is for", async () => {
   const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
-  const { success, output } = await deno("doc", "--lint", ...Object.values<string>(exports));
-  assertEquals([success, output.match(/^error.*\n.*/gm)], [true, null], output);
+  // Each by itself: together, one would lend the types that another lacks.
+  for (const path of Object.values<string>(exports)) {
+    const { success, output } = await deno("doc", "--lint", path);
+    assertEquals([path, success, output.match(/^error.*\n.*/gm)], [path, true, null], output);
+  }
 });
 
 async function deno(...args: string[]): Promise<{ success: boolean; output: string }> {
