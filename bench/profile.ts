@@ -127,7 +127,7 @@ try {
   for (const [i, inspector] of inspectors.entries()) {
     const { profile } = await inspector.call<{ profile: CpuProfile }>("Profiler.stop");
     if (flags.save !== undefined) {
-      Deno.mkdirSync(flags.save, { recursive: true });
+      Deno.mkdirSync(`${flags.save}`, { recursive: true });
       Deno.writeTextFileSync(`${flags.save}/node-${i + 1}.cpuprofile`, JSON.stringify(profile));
     }
     if (flags.connect || i + 1 === leader || i === leader % 3) {

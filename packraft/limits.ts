@@ -71,7 +71,7 @@ export const MAX_MEMBERS = 16;
 export const MAX_ENDPOINTS = 8;
 /** The longest name of an endpoint. */
 export const MAX_ENDPOINT_NAME_BYTES = 32;
-/** The most feature levels of a cluster, and the longest name of a version that brought one. */
+/** The most feature levels of a cluster. */
 export const MAX_LEVELS = 256;
 /** The longest reason in an explanation. */
 export const MAX_REASON_BYTES = 256;

@@ -15,6 +15,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     super(machine, sessions, new KeyValueRequests(machine));
   }
 
+  override get programName(): string {
+    return "drafty";
+  }
+
   get pairCount(): number {
     return this.machine.itemCount;
   }

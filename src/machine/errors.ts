@@ -35,10 +35,17 @@ export class OutdatedProgramError extends DraftyError {
   /** The first version that knows it. */
   readonly neededVersion: string;
 
-  constructor(neededVersion: string) {
+  /** `program` is drafty, or the name of another state machine. */
+  constructor(program: string, neededVersion: string) {
     super(
-      `this log needs drafty ${neededVersion} or later: start the node with that version. Its data is as it should be`,
+      `this log needs ${program} ${neededVersion} or later: start the node with that version. Its data is as it should be`,
     );
     this.neededVersion = neededVersion;
   }
+}
+
+/** What a machine gave where it had to give bytes, for an error. */
+export function kindOf(value: unknown): string {
+  if (value === undefined || value === null) return "nothing";
+  return value instanceof Promise ? "a promise" : `a value of type ${typeof value}`;
 }

@@ -24,7 +24,7 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
-import { MachineError, OutdatedProgramError } from "./errors.ts";
+import { kindOf, MachineError, OutdatedProgramError } from "./errors.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
@@ -60,6 +60,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   /** Written into every file of a data directory, so that no other machine is started with it. */
   get machineName(): string {
+    return this.machine.name;
+  }
+
+  /** Whose versions the feature levels are, for people. */
+  get programName(): string {
     return this.machine.name;
   }
 
@@ -156,7 +161,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
         run.push(data.subarray(cursor.start, cursor.end));
       }
     }
-    if (commands.length > 1) this.machine.prepare?.(commands);
+    try {
+      if (commands.length > 1) this.machine.prepare?.(commands);
+    } catch (error) {
+      throw this.#broken(`failed to prepare for entry ${from}: ${messageOf(error)}`, error);
+    }
     return run;
   }
 
@@ -205,7 +214,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const { levels = [] } = configuration;
     const neededVersion = levels.at(-1);
     if (neededVersion !== undefined && levels.length > this.levels.length) {
-      throw new OutdatedProgramError(neededVersion);
+      throw new OutdatedProgramError(this.programName, neededVersion);
     }
     return configuration;
   }
@@ -213,6 +222,9 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Does what a write says, without asking whether it was done before: {@linkcode ReplicatedState.apply} has. */
   protected execute(write: LoggedCommand): Done {
     const result = this.#applied(write);
+    if (!(result instanceof Uint8Array)) {
+      throw this.#broken(`gave ${kindOf(result)} for entry ${write.index}; give a Uint8Array, at once`);
+    }
     if (result.length > MAX_RESULT_BYTES) {
       throw this.#broken(
         `gave a result of ${result.length} B for entry ${write.index}; ${MAX_RESULT_BYTES} are allowed`,
@@ -248,23 +260,32 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   *#pagesAfterNone(head: Uint8Array, sessions: Iterable<Uint8Array>): Generator<Uint8Array> {
-    const pages = this.machine.capture()[Symbol.iterator]();
-    let isDone = false;
+    const pages = this.#machinePages();
     try {
       let page = pages.next();
       yield NO_PAGE;
       yield head;
       yield* sessions;
       for (; page.done !== true; page = pages.next()) {
+        if (!(page.value instanceof Uint8Array)) {
+          throw this.#broken(`captured ${kindOf(page.value)}; give each page as a Uint8Array`);
+        }
         const { length } = page.value;
         if (length < 1 || length > MAX_PAGE_BYTES) {
           throw this.#broken(`captured a page of ${length} B; give 1 to ${MAX_PAGE_BYTES}`);
         }
         yield page.value;
       }
-      isDone = true;
     } finally {
-      if (!isDone) pages.return?.();
+      pages.return();
+    }
+  }
+
+  *#machinePages(): Generator<Uint8Array, void> {
+    try {
+      yield* this.machine.capture();
+    } catch (error) {
+      throw this.#broken(`failed to capture its state: ${messageOf(error)}`, error);
     }
   }
 

@@ -40,7 +40,7 @@ export interface CommandPlace extends EntryPlace {
 export interface StateMachine {
   /**
    * Tells its data from that of other machines, so never change it: a node refuses a directory or a snapshot with
-   * another name.
+   * another name. 1 to 64 B.
    */
   readonly name: string;
 

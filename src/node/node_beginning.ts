@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { type Configuration, FEATURE_LEVELS } from "../../packraft/mod.ts";
+import {
+  type Configuration,
+  FEATURE_LEVELS,
+  MAX_LEVELS,
+  MAX_MACHINE_NAME_BYTES,
+  MAX_VERSION_BYTES,
+} from "../../packraft/mod.ts";
+import { ConfigError } from "../config/errors.ts";
 import { Store } from "../kv/mod.ts";
 import { ReplicatedState, Sessions } from "../machine/mod.ts";
 import { isReplacing } from "../replica/sole_survivor.ts";
@@ -47,8 +54,23 @@ export function storeOf(
   const store = machine === undefined
     ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config.watchHistoryBytes)
     : new ReplicatedState(machine);
+  requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);
+  for (const [at, version] of levels.entries()) requireName(`levels[${at}]`, version, MAX_VERSION_BYTES);
+  if (levels.length > MAX_LEVELS) {
+    const problem =
+      `levels has ${levels.length} versions, and ${MAX_LEVELS} are allowed; name only those that brought commands`;
+    throw new ConfigError("startNode", problem, { field: "levels" });
+  }
   store.levels = levels;
   return store;
+}
+
+/** These names go into files and into the log. One that does not fit there would end the node much later. */
+function requireName(field: string, name: string, maxBytes: number): void {
+  const bytes = typeof name === "string" && name.isWellFormed() ? new TextEncoder().encode(name).length : 0;
+  if (bytes >= 1 && bytes <= maxBytes) return;
+  const problem = `${field} is ${JSON.stringify(name)}; give a text of 1 to ${maxBytes} B`;
+  throw new ConfigError("startNode", problem, { field });
 }
 
 export function openDirectory(

@@ -25,7 +25,7 @@ export interface NodeOptions {
    * machine, and an object of its own. The log replaces whatever state the object holds.
    */
   readonly machine?: StateMachine;
-  /** The versions of that machine that brought new commands, oldest first. The machine's `levelOf` counts them. */
+  /** The versions of that machine that brought new commands, oldest first, each of 1 to 64 B. `levelOf` counts them. */
   readonly levels?: readonly string[];
   /** Where this node listens. By default the address in the configuration file, else the one that the cluster knows. */
   readonly address?: MemberAddress;

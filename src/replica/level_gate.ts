@@ -12,7 +12,7 @@ import { levelIsRising, needsHigherLevel, notLeader, unknownCommand } from "./re
 /** The answer to a command that must not be proposed; undefined if it may be. */
 export function refusalOfCommand(
   command: Uint8Array,
-  { machine, levels: known }: Pick<ReplicatedState, "machine" | "levels">,
+  { machine, programName, levels: known }: Pick<ReplicatedState, "machine" | "programName" | "levels">,
   raft: RaftServer,
 ): ClientResponse | undefined {
   const level = machine.levelOf?.(command) ?? 0;
@@ -27,5 +27,5 @@ export function refusalOfCommand(
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
   return neededVersion === undefined
     ? unknownCommand(machine.name, command)
-    : needsHigherLevel(neededVersion);
+    : needsHigherLevel(programName, neededVersion);
 }

@@ -338,7 +338,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         throw new DivergedError(event);
       }
       if (event.kind === "disputed" || event.kind === "contradicted") throw new DivergedError(event);
-      if (event.kind === "outdatedProgram") throw new OutdatedProgramError(event.neededVersion);
+      if (event.kind === "outdatedProgram") {
+        throw new OutdatedProgramError(this.#store.programName, event.neededVersion);
+      }
     }
   }
 

@@ -186,9 +186,9 @@ export function busy(limit: number): ClientResponse {
 }
 
 /** Some member would not understand this command. */
-export function needsHigherLevel(neededVersion: string): ClientResponse {
+export function needsHigherLevel(program: string, neededVersion: string): ClientResponse {
   const message =
-    `not every member knows this command yet: start them all with drafty ${neededVersion} or later`;
+    `not every member knows this command yet: start them all with ${program} ${neededVersion} or later`;
   return error("notNow", "notDone", 0, message, "levelTooLow");
 }
 

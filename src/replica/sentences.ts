@@ -265,7 +265,7 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `is in term ${event.ownTerm}, and node ${event.by} in term ${event.term}, which takes that for absurd and ` +
         "hears nothing of this node: if the others are as far back, it is this node's term that is wrong";
     case "outdatedProgram":
-      return `is older than its cluster, which needs drafty ${event.neededVersion} or later`;
+      return `is older than its cluster, which needs version ${event.neededVersion} or later`;
     case "configuration": {
       const { index, members, levels = [] } = event.configuration;
       const learners = members.filter(({ role }) => role === "learner").map(({ id }) => id);
@@ -276,7 +276,7 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `counts ${nodeList(voters)} as ${
         voters.length === 1 ? "the only voter" : "voters"
       }${learning}, since entry ${index}${why}${
-        levels.length === 0 ? "" : `; the log needs drafty ${levels.at(-1)} or later`
+        levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`
       }`;
     }
     case "removed":

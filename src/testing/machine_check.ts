@@ -8,7 +8,7 @@
  */
 import type { StateMachine } from "../machine/mod.ts";
 import { MachineCheckError } from "./errors.ts";
-import { MACHINE_RULES } from "./machine_rules.ts";
+import { MACHINE_RULES, type MachineRule, type Trial } from "./machine_rules.ts";
 
 /** What a machine understands. */
 export interface MachineSamples {
@@ -42,7 +42,7 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
   for (let seed = 1; seed <= histories; seed++) {
     const trial = { make, questions, watched, commands: historyOf(commands, seed) };
     for (const { rule, problemOf } of MACHINE_RULES) {
-      const problem = problemOf(trial);
+      const problem = tried(problemOf, trial);
       if (problem === undefined) continue;
       throw new MachineCheckError(
         "brokenMachine",
@@ -50,6 +50,16 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
         rule,
       );
     }
+  }
+}
+
+/** A machine that throws in a trial has not kept its rule. The stack says in which of its methods. */
+function tried(problemOf: MachineRule["problemOf"], trial: Trial): string | undefined {
+  try {
+    return problemOf(trial);
+  } catch (error) {
+    const where = error instanceof Error ? /^\s*(at .*)$/m.exec(error.stack ?? "")?.[1] : undefined;
+    return `it threw: ${error}${where === undefined ? "" : `, ${where}`}`;
   }
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_ANSWER_BYTES, MAX_PAGE_BYTES, MAX_RESULT_BYTES } from "../../packraft/mod.ts";
-import { digestOf, type StateMachine } from "../machine/mod.ts";
+import { digestOf, type EntryPlace, kindOf, type StateMachine } from "../machine/mod.ts";
 import { inAnotherWorld } from "./other_world.ts";
 
 export interface Trial {
@@ -25,8 +25,8 @@ const OVERWRITTEN = 0xa5;
 
 /** In the best order for mending them. */
 export const MACHINE_RULES: readonly MachineRule[] = [
-  { rule: "no bytes make apply() throw", problemOf: whatApplyThrows },
-  { rule: `a result has at most ${MAX_RESULT_BYTES} B`, problemOf: longResult },
+  { rule: "no bytes make apply() throw, and no time passTime()", problemOf: whatApplyThrows },
+  { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult },
   {
     rule: "the same commands make the same state and have the same results, at any time and with any luck",
     problemOf: dependsOnWorld,
@@ -63,14 +63,16 @@ function whatApplyThrows({ make, commands }: Trial): string | undefined {
     try {
       applyAll(machine, [command], at);
     } catch (error) {
-      return `${shown(command)} made it throw: ${error}`;
+      return `${shown(command)}, or the time that passed before it, made it throw: ${error}`;
     }
   }
 }
 
-function longResult({ make, commands }: Trial): string | undefined {
-  const at = applyAll(make(), commands).findIndex(({ length }) => length > MAX_RESULT_BYTES);
-  return at < 0 ? undefined : `the result of ${shown(commands[at])} is longer`;
+function wrongResult({ make, commands }: Trial): string | undefined {
+  for (const [at, result] of applyAll(make(), commands).entries()) {
+    if (!(result instanceof Uint8Array)) return `for ${shown(commands[at])} it gave ${kindOf(result)}`;
+    if (result.length > MAX_RESULT_BYTES) return `the result of ${shown(commands[at])} is longer`;
+  }
 }
 
 function dependsOnWorld(trial: Trial): string | undefined {
@@ -240,6 +242,7 @@ function changingPreparation(trial: Trial): string | undefined {
 function wrongLevel({ make, commands }: Trial): string | undefined {
   const [machine, untouched] = [make(), make()];
   if (machine.levelOf === undefined) return undefined;
+  let time = { timeMs: 0, elapsedMs: 0 };
   for (const [at, command] of commands.entries()) {
     let level: number;
     try {
@@ -250,16 +253,21 @@ function wrongLevel({ make, commands }: Trial): string | undefined {
     } catch (error) {
       return `it threw at ${shown(command)}: ${error}`;
     }
-    if (level !== Infinity) applyAll(machine, [command], at);
-    else if (changesBeginning(make(), command)) return `${shown(command)} changed the state`;
+    const place = placeOf(at);
+    if (level !== Infinity) {
+      applyAll(machine, [command], at);
+      time = place;
+    } else if (changesState(machine, command, { ...time, index: place.index })) {
+      return `${shown(command)} changed the state`;
+    }
   }
 }
 
-/** No time passes, so only the command can change the state. */
-function changesBeginning(machine: StateMachine, command: Uint8Array): boolean {
-  const before = machine.digest;
-  machine.apply(command, { index: 1, digest: digestOf(command), timeMs: 0, elapsedMs: 0 });
-  return machine.digest !== before;
+/** No time passes since the last command, so only this one can change the state. */
+function changesState(machine: StateMachine, command: Uint8Array, place: EntryPlace): boolean {
+  const before = [machine.digest, pagesOf(machine)].join();
+  machine.apply(command, { ...place, digest: digestOf(command) });
+  return [machine.digest, pagesOf(machine)].join() !== before;
 }
 
 function changingQuestion(trial: Trial): string | undefined {
@@ -316,14 +324,24 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
 /** Applies commands as the entries after `after`, and returns the results. Time passes from one to the next. */
 function applyAll(machine: StateMachine, commands: readonly Uint8Array[], after = 0): Uint8Array[] {
   return commands.map((command, at) => {
-    const index = 3 * (after + at) + 1;
-    const place = { index, digest: digestOf(command), timeMs: 1_000 * index, elapsedMs: 10 * index };
+    const place = placeOf(after + at);
     const { due } = machine;
     if (due !== undefined && (due.timeMs <= place.timeMs || due.elapsedMs <= place.elapsedMs)) {
       machine.passTime?.(place);
     }
-    return machine.apply(command, place);
+    return machine.apply(command, { ...place, digest: digestOf(command) });
   });
+}
+
+/** Pauses grow by this factor, from a millisecond to some weeks, and then begin anew. So short and long timers ring. */
+const PAUSES = { factor: 1.45, count: 60 };
+
+/** Where the command with this number stands in the log, counted from 0, and what time it is there. */
+function placeOf(number: number): EntryPlace {
+  const { factor, count } = PAUSES;
+  const pausedMs = Math.floor(Math.floor(number / count) * factor ** count + factor ** (number % count));
+  const index = 3 * number + 1;
+  return { index, timeMs: 1_000 * index + pausedMs, elapsedMs: 10 * index + pausedMs };
 }
 
 /** What can be seen of a state. */

@@ -4,7 +4,15 @@
  * @module
  */
 
-const LATER_MS = 86_400_000 * 400;
+/** Another year, day of the week, hour and minute. */
+const LATER_MS = 86_400_000 * 400 + 19_000_000;
+const TEMPORAL_CLOCKS = [
+  "instant",
+  "zonedDateTimeISO",
+  "plainDateTimeISO",
+  "plainDateISO",
+  "plainTimeISO",
+] as const;
 
 /** Runs `run` as if it were more than a year later, and with luck of another kind. */
 export function inAnotherWorld<Result>(run: () => Result): Result {
@@ -15,12 +23,17 @@ export function inAnotherWorld<Result>(run: () => Result): Result {
     construct: (target, given) => Reflect.construct(target, given.length === 0 ? [laterMs()] : given),
     get: (target, name) => name === "now" ? laterMs : Reflect.get(target, name),
   });
+  const clocks = TEMPORAL_CLOCKS.map((name) => ({ name, read: Temporal.Now[name] }));
   try {
+    for (const { name, read } of clocks) {
+      Reflect.set(Temporal.Now, name, (zone?: string) => read(zone).add({ milliseconds: LATER_MS }));
+    }
     Reflect.set(globalThis, "Date", LaterDate);
     Math.random = () => 1 - random();
     performance.now = () => now.call(performance) + LATER_MS;
     return run();
   } finally {
+    for (const { name, read } of clocks) Reflect.set(Temporal.Now, name, read);
     Reflect.set(globalThis, "Date", ThisDate);
     Math.random = random;
     performance.now = now;

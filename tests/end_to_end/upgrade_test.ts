@@ -15,7 +15,7 @@ import { assertAllAgree } from "./agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "./later_version.ts";
 
 const LATER_MODULE = new URL("later_version.ts", import.meta.url).pathname;
-const RAISED = new RegExp(`the log needs drafty ${LATER_VERSION}`);
+const RAISED = new RegExp(`the log needs version ${LATER_VERSION}`);
 const LIMIT_MS = 30_000;
 
 /** Lets `leader` lead, and sends the later version's command until that node refuses it for `reason`. */

@@ -104,6 +104,29 @@ Deno.test("apply() says which entry a machine failed at, and that nothing is los
   );
 });
 
+Deno.test("whatever a machine does wrong is blamed on it, and not on drafty", () => {
+  const fail = () => {
+    throw new Error("as you wish");
+  };
+  const apply = (state: ReplicatedState) =>
+    state.apply(batchOf([2, 3].map((at) => entryOf(at, "x").data), 2));
+  const capture = (state: ReplicatedState) => [...state.snapshotPages()];
+  for (
+    const [methods, use, problem] of [
+      [{ apply: () => {} }, apply, "gave nothing for entry 2"],
+      [{ apply: () => Promise.resolve(new Uint8Array()) }, apply, "gave a promise for entry 2"],
+      [{ apply: () => "1" }, apply, "gave a value of type string for entry 2"],
+      [{ prepare: fail }, apply, "failed to prepare for entry 2: as you wish"],
+      [{ capture: fail }, capture, "failed to capture its state: as you wish"],
+      [{ capture: () => ["page"] }, capture, "captured a value of type string"],
+    ] as const
+  ) {
+    const state = stateAfter("before");
+    Object.assign(state.machine, methods);
+    assertThrows(() => use(state), MachineError, `the state machine "obedient" ${problem}`);
+  }
+});
+
 Deno.test("a machine hears of the commands that come next, a few at a time, and nothing depends on it", () => {
   const state = stateAfter("before");
   const told: [first: string, count: number, runs: number][] = [];
@@ -218,7 +241,7 @@ Deno.test("at a feature level that it does not know a program says which version
   newer.apply(entry);
   const older = stateAfter("a");
   older.levels = ["0.2.0"];
-  const message = "this log needs drafty 0.3.0 or later: start the node with that version";
+  const message = "this log needs obedient 0.3.0 or later: start the node with that version";
   assertThrows(() => older.apply(entry), OutdatedProgramError, message);
   assertThrows(() => older.restore(newer.snapshotPages()), OutdatedProgramError, message);
   older.levels = membership.levels;

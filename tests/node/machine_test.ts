@@ -1,7 +1,7 @@
 /** A node with a state machine of somebody else's, who may ask for much, leave early, and make mistakes. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { DraftyClient, OutcomeUnknownError } from "../../src/client/mod.ts";
-import { parseClusterConfig } from "../../src/config/mod.ts";
+import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
@@ -58,7 +58,7 @@ class Fixture implements AsyncDisposable {
   });
   #node: RunningNode | undefined;
 
-  async start(machine: StateMachine): Promise<RunningNode> {
+  async start(machine: StateMachine, levels: readonly string[] = []): Promise<RunningNode> {
     const [peerPort, clientPort] = this.#ports;
     const toml =
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
@@ -68,6 +68,7 @@ class Fixture implements AsyncDisposable {
       node: 1,
       dataDirectory: `${this.#directory}/1`,
       machine,
+      levels,
       log: () => {},
     });
   }
@@ -97,6 +98,23 @@ testOnLoopback(
     assertEquals(machine.taken, taken);
   },
 );
+
+testOnLoopback("names that would not fit into files or the log are refused at the start", async () => {
+  await using fixture = new Fixture();
+  const named = (name: string) => Object.assign(new Endless(), { name });
+  for (
+    const [machine, levels, problem] of [
+      [named(""), [], 'machine.name is ""; give a text of 1 to 64 B'],
+      [named("é".repeat(33)), [], "give a text of 1 to 64 B"],
+      [new Endless(), ["2.0", "v".repeat(65)], 'levels[1] is "vvv'],
+      [new Endless(), Array.from({ length: 257 }, String), "levels has 257 versions, and 256 are allowed"],
+    ] as const
+  ) {
+    await assertRejects(() => fixture.start(machine, levels), ConfigError, problem);
+  }
+  await fixture.start(named("é".repeat(32)), ["v".repeat(64)]);
+  assertEquals([...(await fixture.client.submit("1")).result], [1]);
+});
 
 testOnLoopback(
   "a machine that throws ends its node with a sentence, and goes on when it was mended",

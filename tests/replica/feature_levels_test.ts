@@ -63,7 +63,7 @@ Deno.test("a command above the cluster's level is refused, with the version that
   for (const vote of votesFor(1)) replica.receive(2, vote, { level: 0 });
   replica.flush();
   const refusal =
-    "notNow: not every member knows this command yet: start them all with drafty 0.2.0 or later";
+    "notNow: not every member knows this command yet: start them all with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
   hear(1);
   passTime(replica, 200, 230);

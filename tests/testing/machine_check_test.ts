@@ -297,6 +297,59 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       }
     },
   ],
+  [
+    /in a Uint8Array.*it gave a promise/,
+    "answers later",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        return Promise.resolve(super.apply(command)) as unknown as Uint8Array;
+      }
+    },
+  ],
+  [
+    /no time passTime\(\).*too late/,
+    "fails when a day has passed",
+    class extends Texts {
+      readonly due = { timeMs: Infinity, elapsedMs: 86_400_000 };
+      passTime(): void {
+        throw new Error("too late");
+      }
+    },
+  ],
+  [
+    /the same commands make the same state/,
+    "asks Temporal for the date",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return encoder.encode(`${Temporal.Now.plainDateISO()}`);
+      }
+    },
+  ],
+  [
+    /a command that it does not know changes nothing/,
+    "forgets all at a command that it does not know",
+    class extends Texts {
+      levelOf(command: Uint8Array): number {
+        return /^[a-z]+$/.test(decoder.decode(command)) ? 0 : Infinity;
+      }
+      override apply(command: Uint8Array): Uint8Array {
+        if (this.levelOf(command) === 0) return super.apply(command);
+        this.texts = [];
+        return new Uint8Array();
+      }
+    },
+  ],
+  [
+    /restore\(\) without pages.*it threw: Error: no pages, at .*restore/,
+    "cannot do without pages",
+    class extends Texts {
+      override restore(pages: Iterable<Uint8Array>): void {
+        super.restore(pages);
+        if (this.texts.length === 0) throw new Error("no pages");
+      }
+    },
+  ],
 ];
 
 for (const [rule, what, Machine] of BROKEN) {
