@@ -87,11 +87,25 @@ function adviseCopied(view: ClusterView): string[] {
   const copied = view.reports.filter(({ node, role, roleReason }) =>
     view.isVoter(node) && role === "rejoining" && roleReason.startsWith("its files were copied")
   );
-  const away = view.voters.filter((voter) => view.reportOf(voter) === undefined);
-  if (copied.length === 0 || away.length === 0) return [];
+  if (copied.length === 0) return [];
+  const away = view.configuration.members
+    .filter(({ id, role, admission }) =>
+      (role === "voter" || admission > 0) && view.reportOf(id) === undefined
+    )
+    .map(({ id }) => id);
+  if (away.length === 0) return adviseRemoved(view);
   const advice = view.adviceOn({ code: "copiesWait", copied: copied.map(({ node }) => node), away });
   return [
     `start ${nodeList(away)}; if ${forCount(away.length, "it is", "they are")} gone for good, ${advice}`,
+  ];
+}
+
+/** A report has only the newest members. The nodes also wait for those before, until the change is committed. */
+function adviseRemoved({ configuration: { index }, reports }: ClusterView): string[] {
+  if (reports.some(({ commitIndex }) => commitIndex >= index)) return [];
+  return [
+    `nobody knows that the change of members in entry ${index} is committed; if it removed a node, the others wait ` +
+    "for that one too, and their logs name it: start it with its directory until they have a leader",
   ];
 }
 

@@ -22,9 +22,6 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId, PeerMessage } from "./types.ts";
 
-/** A server that loses so many lives within so many election timeouts shares its id with another process. */
-const LOST_LIVES = { count: 3, withinTimeouts: 50 };
-
 /**
  * Why this server does not take a message of `life` of `from`, or undefined if it does. A node that has forgotten
  * something is told so.
@@ -60,19 +57,9 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
   if (state.role.name === "rejoining" || !isNews) return;
   if (life > (state.removal?.index ?? Infinity)) state.removal = undefined; // it was registered again
   state.outbox.tell({ kind: "superseded", saidBy: from, life });
-  if (life > state.life) noteLostLife(state, from);
+  // Before it asks again: its question would end the life of the other, and that one might give up too.
+  if (life > state.life && state.rivals.isProven) state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
   becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
-}
-
-/**
- * Two processes under one id may each get a part of the messages. Then each often seems dead, and the other takes its
- * place. Neither is heard for long enough to prove that two run (`rejoin.ts`), so they would take turns for minutes.
- * One lost life proves nothing: a question of an earlier process may have come late.
- */
-function noteLostLife(state: ServerState, saidBy: NodeId): void {
-  const afterMs = state.nowMs - LOST_LIVES.withinTimeouts * state.options.electionTimeoutMs.max;
-  state.supersededMs = [...state.supersededMs.filter((ms) => ms > afterMs), state.nowMs];
-  if (state.supersededMs.length >= LOST_LIVES.count) state.outbox.tell({ kind: "runsElsewhere", saidBy });
 }
 
 /**

@@ -44,6 +44,9 @@
  * at the newest configuration, unless all those servers were put back to before it. Then the later members ask, and
  * this server hears them (`heard`).
  *
+ * Of two voters, one is enough for that: it can make a learner a voter with that learner's help, while the other is
+ * away. The other knows only that the learner has begun. So a server with copied files waits for such learners too.
+ *
  * @module
  */
 import type { RejoinRequest, RejoinResponse } from "../../packraft/mod.ts";
@@ -66,11 +69,13 @@ const DEBT_TIMEOUTS = 10;
 
 /** Stops taking part, and asks the others. */
 export function becomeRejoining(state: ServerState, recall: Exclude<Recall, "whole">, reason: string): void {
+  // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
+  const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
+  state.rivals.noteAsked(round);
   setRole(state, {
     name: "rejoining",
     recall,
-    // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
-    round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),
+    round,
     answers: new Map(),
     committed: state.committedConfiguration,
     others: [state.configurations.newest],
@@ -98,7 +103,7 @@ export const REJOIN_REASONS = {
 export function askAgain(state: ServerState): void {
   if (state.role.name !== "rejoining" || state.nowMs < state.role.askDueMs) return;
   const { role } = state;
-  const asked = toBeAsked(state, role);
+  const asked = [...toBeAsked(state, role), ...learnersToAsk(state, role)];
   const silent = asked.filter((node) => !role.answers.has(node));
   if (silent.length > 0) tellOnce(state, role, { kind: "rejoinAsks", recall: role.recall, silent });
   role.askDueMs = state.nowMs + state.options.heartbeatMs;
@@ -123,8 +128,14 @@ function noteHeard({ heard }: Rejoining, from: NodeId): void {
 }
 
 /** Whether this server hears from a node that may know of a past with other members. */
-function isSpokenTo({ heard, answers }: Rejoining): boolean {
-  return [...heard].some((node) => answers.get(node)?.recall !== "new");
+function isSpokenTo({ heard, answers, recall }: Rejoining): boolean {
+  return [...heard].some((node) => {
+    const answer = answers.get(node);
+    if (answer === undefined) return true;
+    // A node that has its log has told all that it knows. If this server is still alone, that node was removed.
+    const hasTold = recall === "copied" && answer.recall !== "lost" && answer.lastLogIndex > 0;
+    return answer.recall !== "new" && !hasTold;
+  });
 }
 
 /** The configurations that may be in force: the newest that is known to be committed, and what may follow it. */
@@ -136,6 +147,15 @@ export function configurationsInPlay({ committed, others }: Rejoining): readonly
 function toBeAsked(state: ServerState, role: Rejoining): NodeId[] {
   const voters = new Set(configurationsInPlay(role).flatMap(votersOf));
   return [...voters].filter((voter) => voter !== state.id).sort((a, b) => a - b);
+}
+
+/** The learners that may be voters by now. One that has not begun needs another entry first, which the voters commit. */
+function learnersToAsk(state: ServerState, role: Rejoining): NodeId[] {
+  if (role.recall !== "copied") return [];
+  const voters = toBeAsked(state, role);
+  const begun = configurationsInPlay(role).flatMap(({ members }) => members)
+    .filter(({ id, admission }) => admission > 0 && id !== state.id && !voters.includes(id));
+  return [...new Set(begun.map(({ id }) => id))];
 }
 
 // ------------------------------------------------------------------------------------ who is asked
@@ -179,6 +199,8 @@ export function handleRejoinResponse(
   if (isOutdated(state, response.configurations)) return;
   learnConfigurations(role, response.configurations);
   if (response.isAdmitted) return beginLife(state, from, response);
+  const own = memberOf(role.committed, state.id);
+  if (own !== undefined) state.rivals.noteTold(own, state.life);
   noteElsewhere(state, role, from, response);
   role.answers.set(from, { ...response, ownLife: ownLife ?? Infinity });
   maybeRejoin(state, role);
@@ -253,7 +275,9 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
     return tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
   }
   role.hopelessSinceMs = undefined;
-  if (role.recall !== "copied") return; // the others go on first
+  // The others go on first. No majority needs a learner, and it must not begin without an entry (`learnersToAsk`).
+  if (role.recall !== "copied" || !inPlay.some((one) => votersOf(one).includes(state.id))) return;
+  if (!learnersToAsk(state, role).every((node) => role.answers.has(node))) return;
   // Files that are older than a member do not name it. But such a member asks this server, which then hears of it.
   const haveHeardAnswered = [...role.heard].every((node) => role.answers.has(node));
   const isLate = state.nowMs - role.beganMs >= HEARD_TIMEOUTS * state.options.electionTimeoutMs.max;

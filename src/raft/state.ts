@@ -10,6 +10,7 @@ import { RaftLog } from "./log.ts";
 import { LAST_NUMBER } from "./numbers.ts";
 import type { RaftOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
+import { Rivals } from "./rivals.ts";
 import type { Role } from "./role.ts";
 import { type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 import { StateHashes } from "./state_hashes.ts";
@@ -67,8 +68,7 @@ export class ServerState {
   readonly toldEnds = new Set<"term" | "entry">();
   /** How often it has waited in vain for a leader, since it knows that it must not lead itself. */
   waitsInDebt = 0;
-  /** When it was lately told that a later life of its node has begun (`lives.ts`). */
-  supersededMs: number[] = [];
+  readonly rivals = new Rivals();
   /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
   isVouchedFor = false;
   /** Since the start of this life, by the clock that measures ages (`ages.ts`). */

@@ -118,11 +118,14 @@ export class Membership {
    */
   maybeStartRemoved(): boolean {
     const views = this.#world.machines.flatMap((machine) => machine.view() ?? []);
-    if (!views.some(({ role }) => role === "rejoining")) return false;
+    const isAwaited = (node: NodeId) =>
+      views.some(({ part }) =>
+        part.name === "rejoining" && part.recall === "copied" && !part.answers.has(node)
+      );
     const [committed] = this.#world.configurationsInPlay();
     const isIn = (one: Configuration | undefined, node: NodeId) => one?.members.some(({ id }) => id === node);
     const awaited = this.#world.machines.filter(({ id, isUp }) =>
-      !isUp && !isIn(committed, id) && !this.#calledBack.has(id) &&
+      !isUp && !isIn(committed, id) && !this.#calledBack.has(id) && isAwaited(id) &&
       views.every(({ committedConfiguration }) => isIn(committedConfiguration, id))
     );
     for (const machine of awaited) {

@@ -46,6 +46,11 @@ export class StageMembers {
     this.#world.trace.say(this.#world.queue.nowMs, () => `node ${node} is removed from the cluster`, "fault");
   }
 
+  /** Starts a node that was removed, with the directory that it had. */
+  startRemoved(node: NodeId): void {
+    this.#world.machine(node).join(undefined);
+  }
+
   /** Starts a node at another address, and tells the others. */
   move(node: NodeId): void {
     const machine = this.#world.machine(node);

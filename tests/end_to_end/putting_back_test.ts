@@ -154,7 +154,7 @@ testOnProcesses(
       await second.start();
       try {
         // With a connection for each message each of the two misses half of them, and often seems dead. Then the other
-        // takes its place: they take turns, until one has lost its place for the third time.
+        // takes its place: they take turns, until one sees that in the log (`src/raft/rivals.ts`).
         await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
         const ended = second.isRunning ? first : second;
         assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());

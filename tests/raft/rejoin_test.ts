@@ -296,19 +296,29 @@ Deno.test("an answer that is old does not make it give up: who gave it may remem
   assertEquals(node.view.role, "rejoining");
 });
 
-Deno.test("a node runs elsewhere if another takes its place three times in a short while, and not if that is rare", () => {
-  const endsOf = (timeoutsApart: number) => {
+Deno.test("a node runs elsewhere if questions of another take its place again and again, but not for its own or for registrations", () => {
+  const endsOf = (admissionOf: (turn: number, ownRounds: number[]) => number) => {
     const node = new Forgetful("lost");
-    return [10, 20, 30].map((life) => {
-      node.receive(2, rejoinResponse({ term: 4, round: node.round, isAdmitted: true, life }));
-      node.wait(timeoutsApart * ELECTION_MAX_MS);
-      node.receive(2, { type: "LifeNotice", term: 4, life: life + 1, hasForgotten: false });
-      assertEquals(node.view.role, "rejoining");
+    const ownRounds: number[] = [];
+    return [1, 2, 3, 4].map((turn) => {
+      const { round } = node;
+      ownRounds.push(round);
+      const [life, admission] = [10 * turn, admissionOf(turn, ownRounds)];
+      const members = membersOf(VOTERS).members.map((one) =>
+        one.id === 1 ? { ...one, life, admission } : one
+      );
+      const configurations = [{ ...membersOf(VOTERS), index: life, term: 4, members }];
+      node.receive(2, rejoinResponse({ term: 4, round, configurations }));
+      node.receive(2, rejoinResponse({ term: 4, round, isAdmitted: true, life: life + 1 }));
+      node.receive(2, { type: "LifeNotice", term: 4, life: life + 10, hasForgotten: false });
       return node.events.some(({ kind }) => kind === "runsElsewhere");
     });
   };
-  assertEquals(endsOf(5), [false, false, true]);
-  assertEquals(endsOf(30), [false, false, false]);
+  const never = [false, false, false, false];
+  assertEquals(endsOf((turn) => turn), [false, false, true, true]);
+  assertEquals(endsOf(() => 7), never, "one question, which came again and again");
+  assertEquals(endsOf((turn, own) => own[turn - 2] ?? 0), never, "its own questions, which came late");
+  assertEquals(endsOf(() => 0), never, "registrations");
 });
 
 Deno.test("a node runs elsewhere if one leader says so for long, and not if two say so for a moment", () => {

@@ -76,6 +76,8 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
     "a node with a full disk went on after the cluster was moved, and the simulator took it for sound",
   1270003974: "a leader removes itself and ends before the others know of the commit; then all are moved",
   1280001703: "two of three begin and commit nothing, and the simulator took the third for one that can vote",
+  1280010252:
+    "one of two voters is put back to before a learner became a voter, and went on without asking that one",
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {

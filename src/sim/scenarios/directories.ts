@@ -165,6 +165,60 @@ export const DIRECTORY_SCENARIOS = [
     c.until("all are back", () => c.nodes.every((node) => c.hasCaughtUp(node)));
   }),
 
+  scenario("put-back-before-promotion", {
+    nodes: 2,
+    settings: { spares: 1 },
+    says:
+      "files that were put back name a learner: it may be a voter by now, and have writes that nobody else has",
+    source: "drafty, seed 1280010252",
+  }, (c) => {
+    c.elect(1);
+    const entries = c.drop((message, _from, to) => to === 3 && message.type === "AppendEntriesRequest");
+    c.members.add(3);
+    c.until("node 3 has begun, as a learner", () => c.role(3) === "follower");
+    c.put("x", "0", { at: 1 });
+    c.directories.backUp(1);
+    const others = c.drop((message, _from, to) => to === 2 && hasEntries(message));
+    c.advance(2_000);
+    entries.end();
+    c.members.untilVoters(3, [1, 2, 3]);
+    c.put("x", "1", { at: 1 });
+    c.crash(3);
+    c.directories.putBack(1, "copies");
+    others.end();
+    c.restart(1);
+    c.advance(5_000);
+    c.expectSame("the leader of two nodes that both lack a write", c.leader, 0);
+    c.restart(3);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("moved-after-removal", {
+    nodes: 2,
+    says: "the last voter of a moved cluster goes on when the removed leader has told it of the removal",
+    source: "docs/operations.md",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "0");
+    c.settle();
+    const { lastLogIndex = 0 } = c.view(1) ?? {};
+    const news = c.drop((message) =>
+      message.type === "TimeoutNowRequest" ||
+      (message.type === "AppendEntriesRequest" && message.leaderCommit > lastLogIndex)
+    );
+    c.members.remove(1);
+    c.crash(2);
+    c.until("node 1 has ended", () => c.members.isAway(1));
+    c.directories.moveAll({ isClean: true });
+    news.end();
+    c.restart(2);
+    c.advance(3_000);
+    c.expectSame("the leader, while the removal may not be committed", c.leader, 0);
+    c.members.startRemoved(1);
+    c.until("node 2 leads", () => c.leader === 2);
+    c.expectSame("x", c.get("x"), "0");
+  }),
+
   scenario("vote-before-a-move", {
     nodes: 3,
     says: "copied files are taken up in a term in which nothing can have been promised",
