@@ -128,47 +128,53 @@ testOnProcesses("a volume that was not mounted for one start comes back, and the
   });
 });
 
-testOnProcesses(
-  "two directories of one node run at once: one of them ends with 7, and nothing is lost",
-  async () => {
-    await withCluster({ hasLinks: true }, async (cluster) => {
-      using client = cluster.client();
-      const acknowledged: Acknowledged[] = [];
-      await putNoted(client, acknowledged, "key", "one");
-      const id = (await cluster.waitForLeader()) % 3 + 1;
-      const first = cluster.node(id);
-      await first.terminate();
-      const copied = `${cluster.directory}/copied`;
-      Deno.mkdirSync(copied, { mode: 0o700 });
-      command("cp", "-a", `${cluster.dataDirectory}/${id}`, `${copied}/${id}`);
-      await first.start();
-      await cluster.waitUntilFollows(id);
-      // What the others say reaches the one or the other.
-      const second = cluster.beside(id, copied);
-      const addresses = [first, second].map(({ address }) => ({
-        hostname: address.host,
-        port: address.peerPort,
-      }));
-      const links = cluster.links.filter(({ to }) => to === id);
-      for (const link of links) link.lead(...addresses);
-      await second.start();
-      try {
-        // With a connection for each message each of the two misses half of them, and often seems dead. Then the other
-        // takes its place: they take turns, until one sees that in the log (`src/raft/rivals.ts`).
-        await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
-        const ended = second.isRunning ? first : second;
-        assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());
-        assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);
-      } finally {
-        await Promise.all([first.kill(), second.kill()]);
-      }
-      for (const link of links) link.lead(...addresses.slice(0, 1));
-      await first.start();
-      await putNoted(client, acknowledged, "key", "two");
-      await assertAllAgree(cluster, acknowledged);
-    });
-  },
-);
+for (const how of ["by chance", "in turns"]) {
+  testOnProcesses(
+    `two directories of one node run at once, and are reached ${how}: one of them ends with 7, and nothing is lost`,
+    () =>
+      withCluster({ hasLinks: true }, async (cluster) => {
+        using client = cluster.client();
+        const acknowledged: Acknowledged[] = [];
+        await putNoted(client, acknowledged, "key", "one");
+        const id = (await cluster.waitForLeader()) % 3 + 1;
+        const first = cluster.node(id);
+        await first.terminate();
+        const copied = `${cluster.directory}/copied`;
+        Deno.mkdirSync(copied, { mode: 0o700 });
+        command("cp", "-a", `${cluster.dataDirectory}/${id}`, `${copied}/${id}`);
+        await first.start();
+        await cluster.waitUntilFollows(id);
+        // What the others say reaches the one or the other.
+        const second = cluster.beside(id, copied);
+        const addresses = [first, second].map(({ address }) => ({
+          hostname: address.host,
+          port: address.peerPort,
+        }));
+        const links = cluster.links.filter(({ to }) => to === id);
+        for (const link of links) link.lead(...addresses);
+        await second.start();
+        // Then each in turn seems dead, and the other takes its place (`src/raft/rivals.ts`).
+        let turn = 0;
+        const turns = how === "by chance" ? undefined : setInterval(() => {
+          turn = 1 - turn;
+          for (const link of links) link.lead(...addresses.slice(turn, turn + 1));
+        }, 700);
+        try {
+          await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
+          const ended = second.isRunning ? first : second;
+          assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());
+          assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);
+        } finally {
+          clearInterval(turns);
+          await Promise.all([first.kill(), second.kill()]);
+        }
+        for (const link of links) link.lead(...addresses.slice(0, 1));
+        await first.start();
+        await putNoted(client, acknowledged, "key", "two");
+        await assertAllAgree(cluster, acknowledged);
+      }),
+  );
+}
 
 function logsOf(directory: string): string[] {
   return [...Deno.readDirSync(directory)].map(({ name }) => name).filter((name) => name.startsWith("log-"))

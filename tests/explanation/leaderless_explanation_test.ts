@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { clusterAdviceOf } from "../../src/cli/hints.ts";
+import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
 import { explainCluster } from "../../src/explanation/explanation.ts";
 import { explains } from "./explaining.ts";
 import { ASKING, cluster, missingNode, report, target, UNANSWERED, voters } from "./node_reports.ts";
@@ -115,6 +116,26 @@ explains("a cluster that was moved without one of its nodes", [report(1, COPIED)
   'Start node 3; if it is gone for good, "drafty adopt" lets nodes 1 and 2 go on without it.',
   WAITING,
 ]);
+
+Deno.test("a moved cluster whose voters all answer waits for a learner that has begun, or for a removed node", () => {
+  const adviceOf = (fields: Partial<NodeReport>) =>
+    explainCluster(cluster([1, 2, 3].map((node) => report(node, { ...COPIED, ...fields }))))
+      .filter((sentence) => /^(Start|Nobody knows)/.test(sentence));
+  const withLearner = (admission: number) => {
+    const members = voters(4).members.map((one) =>
+      one.id < 4 ? one : { ...one, role: "learner" as const, admission }
+    );
+    return { configuration: { ...voters(4), members } };
+  };
+  assertEquals(adviceOf(withLearner(0)), []);
+  assertEquals(adviceOf(withLearner(77)), [
+    "Start node 4; if it is gone for good, nodes 1, 2 and 3 can be adopted, to go on without it.",
+  ]);
+  assertEquals(adviceOf({ configuration: { ...voters(3), index: 58 }, isConfigurationCommitted: false }), [
+    "Nobody knows that the change of members in entry 58 is committed; if it removed a node, the others wait for " +
+    "that one too, and their logs name it: start it with its directory until they have a leader.",
+  ]);
+});
 
 explains("a majority that an empty disk breaks", [
   report(1, { leader: 0, roleReason: "heard from 1 of 3 voters", roleMs: 80 }),
