@@ -58,6 +58,7 @@ export function compareStates(
 ): void {
   const compared = leader.progress.get(from)?.comparison;
   if (compared === undefined) return;
+  if (compared.differsAt > 0 && compared.differsAt <= state.stateHashes.after) giveUpSearch(compared);
   if (hashIndex === 0) return noteUnanswered(leader, compared);
   const own = state.stateHashes.at(hashIndex);
   if (own === undefined) return;
@@ -68,7 +69,7 @@ export function compareStates(
   else noteAgreement(compared, hashIndex);
   if (compared.differsAt === 0) return;
   // The leader does not ask for hashes that it no longer has itself.
-  const forgottenUpTo = Math.min(state.stateHashes.after, compared.differsAt - 1);
+  const forgottenUpTo = Math.min(state.stateHashes.lastingAfter, compared.differsAt - 1);
   if (forgottenUpTo >= compared.agreesUpTo) searchAfter(compared, forgottenUpTo);
   const isFirst = !compared.isAgreementOld && compared.differsAt - compared.agreesUpTo === 1;
   if (isConfirmed && isFirst) judge(state, leader, from, compared);
@@ -95,7 +96,18 @@ function searchAfter(compared: StateComparison, index: number): void {
 function noteUnanswered(leader: Leader, compared: StateComparison): void {
   if (compared.differsAt === 0 || ++compared.unanswered < MAX_UNANSWERED) return;
   compared.unanswered = 0;
-  searchAfter(compared, Math.min(hashIndexFor(leader, compared), compared.differsAt - 1));
+  const asked = hashIndexFor(leader, compared);
+  if (asked < compared.differsAt) searchAfter(compared, asked);
+  else giveUpSearch(compared);
+}
+
+/**
+ * One of the two no longer has the hash that differed. The follower may have started again, and be sound: it must not
+ * count against the leader. If it is not sound, the next entry shows that.
+ */
+function giveUpSearch(compared: StateComparison): void {
+  compared.differsAt = 0;
+  searchAfter(compared, 0);
 }
 
 /** The leader knows the first difference, and it knows whom it asked. Now it decides who is wrong. */

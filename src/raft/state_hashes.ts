@@ -7,6 +7,9 @@
 /** Some seconds of the fastest load: enough to find the first difference while writes go on. */
 const KEPT = 65_536;
 
+/** A search keeps away from so many of the oldest hashes: writes would push them out before it has its answers. */
+const FADING = KEPT / 4;
+
 export class StateHashes {
   #hashes = new Uint32Array(256);
   /** The hashes after the entries from `#after + 1` to `#upTo` are known. */
@@ -16,6 +19,11 @@ export class StateHashes {
   /** The highest index whose hash is not known any more. */
   get after(): number {
     return this.#after;
+  }
+
+  /** The hashes after this index are known, and will be for a while. */
+  get lastingAfter(): number {
+    return Math.max(this.#after, this.#upTo - KEPT + FADING);
   }
 
   /** Notes the hash after the entry at `index`. If it does not follow the last one, the list begins anew. */

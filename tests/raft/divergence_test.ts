@@ -197,6 +197,56 @@ Deno.test("a follower is told once that it is wrong: one that comes back with th
   assertEquals([told, accused], [0, []]);
 });
 
+/** A leader with 60 entries. Node 3 differs at the last, and then starts again from a snapshot that stands for it. */
+function afterSnapshotInSearch(stateOfThree: (index: number) => number) {
+  const log = logOf(...Array.from({ length: 59 }, () => 1));
+  const leader = settledLeaderOf([1, 2, 3], 2, log, { hashAfter: sound });
+  const verdicts: [NodeId, number][] = [];
+  const answer = (from: NodeId, hashIndex: number, stateHash: number) => {
+    const matchIndex = leader.view.lastLogIndex;
+    const response = appendResponse({ term: 2, matchIndex, prevLogIndex: matchIndex, hashIndex, stateHash });
+    for (const { node, index } of eventsOf(leader.receiveDurably(from, response), "diverged")) {
+      verdicts.push([node, index]);
+    }
+  };
+  answer(3, 60, wrongFrom(9)(60));
+  for (let beats = 0; beats < 400 && verdicts.length === 0; beats++) {
+    leader.propose(100 + beats);
+    leader.wait(HEARTBEAT_MS);
+    for (const { to, message: { hashIndex } } of sentOf(leader.settle(), "AppendEntriesRequest")) {
+      if (to === 2) answer(2, hashIndex, sound(hashIndex));
+      else answer(3, hashIndex > 60 ? hashIndex : 0, stateOfThree(hashIndex));
+    }
+  }
+  return { verdicts, differsAt: leader.view.progress?.get(3)?.comparison.differsAt };
+}
+
+Deno.test("a search for a hash that the follower no longer has begins anew: it is found wrong, or counts as sound", () => {
+  assertEquals(afterSnapshotInSearch(wrongFrom(9)).verdicts, [[3, 61]]);
+  assertEquals(afterSnapshotInSearch(sound), { verdicts: [], differsAt: 0 });
+});
+
+Deno.test("a difference that is older than all hashes is found while writes push the oldest out", () => {
+  const hashes: Record<NodeId, (index: number) => number> = { 1: sound, 2: sound, 3: sound };
+  const cluster = new TestCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
+  const leader = cluster.elect(1);
+  let token = 0;
+  const write = (length: number) => {
+    const proposals = Array.from({ length }, () => ({ token: ++token, data: new Uint8Array(1) }));
+    leader.step({ kind: "propose", proposals });
+    cluster.run();
+  };
+  while (token < 70_000) write(5_000);
+  beat(cluster, 5);
+  hashes[3] = wrongFrom(9);
+  cluster.restart(3);
+  for (let beats = 0; beats < 40 && verdicts(cluster).length === 0; beats++) {
+    write(20);
+    beat(cluster, 1);
+  }
+  assertEquals(verdicts(cluster)[0]?.slice(0, 2), [1, 3]);
+});
+
 Deno.test("a follower that cannot tell of old entries is asked for a while, and then the first that it can tell of counts", () => {
   const cluster = clusterWith(3, 40, { 3: wrongFrom(9) });
   // Its state was restored from a snapshot that was wrong already: it knows the hashes after 30 only.
