@@ -58,7 +58,9 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
   if (life > (state.removal?.index ?? Infinity)) state.removal = undefined; // it was registered again
   state.outbox.tell({ kind: "superseded", saidBy: from, life });
   // Before it asks again: its question would end the life of the other, and that one might give up too.
-  if (life > state.life && state.rivals.isProven) state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
+  if (life > state.life && state.rivals.isProven(state.nowMs)) {
+    state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
+  }
   becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
 }
 

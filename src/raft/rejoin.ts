@@ -128,13 +128,14 @@ function noteHeard({ heard }: Rejoining, from: NodeId): void {
 }
 
 /** Whether this server hears from a node that may know of a past with other members. */
-function isSpokenTo({ heard, answers, recall }: Rejoining): boolean {
-  return [...heard].some((node) => {
-    const answer = answers.get(node);
+function isSpokenTo(state: ServerState, role: Rejoining): boolean {
+  const learners = learnersToAsk(state, role);
+  return [...role.heard].some((node) => {
+    const answer = role.answers.get(node);
     if (answer === undefined) return true;
-    // A node that has its log has told all that it knows. If this server is still alone, that node was removed.
-    const hasTold = recall === "copied" && answer.recall !== "lost" && answer.lastLogIndex > 0;
-    return answer.recall !== "new" && !hasTold;
+    // It is no stranger if it is a learner. Nor is it if it has its log, which names no other members: it was removed.
+    const hasLog = role.recall === "copied" && answer.recall !== "lost" && answer.lastLogIndex > 0;
+    return answer.recall !== "new" && !learners.includes(node) && !hasLog;
   });
 }
 
@@ -200,7 +201,7 @@ export function handleRejoinResponse(
   learnConfigurations(role, response.configurations);
   if (response.isAdmitted) return beginLife(state, from, response);
   const own = memberOf(role.committed, state.id);
-  if (own !== undefined) state.rivals.noteTold(own, state.life);
+  if (own !== undefined) state.rivals.noteTold(own, state.life, state.nowMs);
   noteElsewhere(state, role, from, response);
   role.answers.set(from, { ...response, ownLife: ownLife ?? Infinity });
   maybeRejoin(state, role);
@@ -243,7 +244,7 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   // A server that seems to be alone may have members by now. They speak to it before this time is over.
   const hasWaited = state.nowMs - role.beganMs >= state.options.electionTimeoutMs.max;
   const isVouchedFor = role.recall === "new" && state.options.isNewCluster === true;
-  if (asked.length === 0 && (isSpokenTo(role) || !(hasWaited || isVouchedFor))) return;
+  if (asked.length === 0 && (isSpokenTo(state, role) || !(hasWaited || isVouchedFor))) return;
   const answered = asked.filter((node) => role.answers.has(node));
   const haveAllAnswered = answered.length >= state.rules.rejoinAnswers(asked.length + 1);
   if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered, hasWaited)) return;
@@ -285,7 +286,9 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   const own = { index: state.log.lastIndex, term: state.log.lastTerm };
   const furthest = asked.filter(remembers).flatMap((node) => endOf(role.answers.get(node)))
     .reduce((a, b) => isNewer(b, a) ? b : a, own);
-  const better = asked.filter((node) => knowsBetter(role.answers.get(node), furthest));
+  // A learner or a removed node cannot lead. But it may have the only copy of a committed entry.
+  const better = [...role.answers.keys()].filter((node) => knowsBetter(role.answers.get(node), furthest))
+    .sort((a, b) => a - b);
   if (better.length > 0) return tellOnce(state, role, { kind: "outdated", by: better });
   const terms = [...role.answers.values()].map(({ term }) => term);
   const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...terms);

@@ -68,7 +68,7 @@ export class ServerState {
   readonly toldEnds = new Set<"term" | "entry">();
   /** How often it has waited in vain for a leader, since it knows that it must not lead itself. */
   waitsInDebt = 0;
-  readonly rivals = new Rivals();
+  readonly rivals: Rivals;
   /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
   isVouchedFor = false;
   /** Since the start of this life, by the clock that measures ages (`ages.ts`). */
@@ -101,6 +101,7 @@ export class ServerState {
     this.handedToApply = this.snapshot.index;
     this.lastApplied = this.snapshot.index;
     this.nowMs = nowMs;
+    this.rivals = new Rivals(options.electionTimeoutMs.max);
   }
 
   get id(): NodeId {

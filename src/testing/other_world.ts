@@ -23,7 +23,10 @@ export function inAnotherWorld<Result>(run: () => Result): Result {
     construct: (target, given) => Reflect.construct(target, given.length === 0 ? [laterMs()] : given),
     get: (target, name) => name === "now" ? laterMs : Reflect.get(target, name),
   });
-  const clocks = TEMPORAL_CLOCKS.map((name) => ({ name, read: Temporal.Now[name] }));
+  const clocks = ("Temporal" in globalThis ? TEMPORAL_CLOCKS : []).map((name) => ({
+    name,
+    read: Temporal.Now[name],
+  }));
   try {
     for (const { name, read } of clocks) {
       Reflect.set(Temporal.Now, name, (zone?: string) => read(zone).add({ milliseconds: LATER_MS }));

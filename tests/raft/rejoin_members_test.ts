@@ -1,6 +1,6 @@
 /** Coming back without a memory to a cluster whose members have changed since (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
-import type { Configuration } from "../../src/raft/mod.ts";
+import type { Configuration, Recall } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import { Forgetful } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
@@ -178,4 +178,27 @@ Deno.test("a moved cluster does not wait for the vote of a life that a log says 
   });
   node.take();
   assertEquals(node.view.role, "follower", "for nodes 2 and 3 are no majority by the log of node 2");
+});
+
+/** The only voter, with copied files of two entries. Its learner has begun, speaks, and answers like this. */
+function besideLearner(...[recall, fields]: [Recall, Parameters<Forgetful["answer"]>[3]]): Forgetful {
+  const { members, ...rest } = membersAt(1, 1, [1], [2]);
+  const configuration = {
+    ...rest,
+    members: members.map((one) => one.id === 2 ? { ...one, admission: 77 } : one),
+  };
+  const node = new Forgetful("copied", { configuration, entries: logOf(1, 1) });
+  node.receive(2, { type: "RejoinRequest", term: 0, round: 5 });
+  node.wait(20 * ELECTION_MAX_MS);
+  assertEquals([node.asks(), node.view.role], [[2], "rejoining"]);
+  node.answer(2, 1, recall, fields);
+  return node;
+}
+
+Deno.test("a lone voter with copied files goes on when its learner has answered, unless that one has more", () => {
+  for (const recall of ["copied", "lost", "new"] as const) {
+    assertEquals(besideLearner(recall, {}).view.role, "follower", recall);
+  }
+  const behind = besideLearner("copied", { commitIndex: 4, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 });
+  assertEquals([behind.view.role, behind.events], ["rejoining", [{ kind: "outdated", by: [2] }]]);
 });

@@ -297,7 +297,7 @@ Deno.test("an answer that is old does not make it give up: who gave it may remem
 });
 
 Deno.test("a node runs elsewhere if questions of another take its place again and again, but not for its own or for registrations", () => {
-  const endsOf = (admissionOf: (turn: number, ownRounds: number[]) => number) => {
+  const endsOf = (admissionOf: (turn: number, ownRounds: number[]) => number, livesMs = 0) => {
     const node = new Forgetful("lost");
     const ownRounds: number[] = [];
     return [1, 2, 3, 4].map((turn) => {
@@ -310,12 +310,14 @@ Deno.test("a node runs elsewhere if questions of another take its place again an
       const configurations = [{ ...membersOf(VOTERS), index: life, term: 4, members }];
       node.receive(2, rejoinResponse({ term: 4, round, configurations }));
       node.receive(2, rejoinResponse({ term: 4, round, isAdmitted: true, life: life + 1 }));
+      node.wait(livesMs);
       node.receive(2, { type: "LifeNotice", term: 4, life: life + 10, hasForgotten: false });
       return node.events.some(({ kind }) => kind === "runsElsewhere");
     });
   };
   const never = [false, false, false, false];
   assertEquals(endsOf((turn) => turn), [false, false, true, true]);
+  assertEquals(endsOf((turn) => turn, 500 * ELECTION_MAX_MS), never, "long ago");
   assertEquals(endsOf(() => 7), never, "one question, which came again and again");
   assertEquals(endsOf((turn, own) => own[turn - 2] ?? 0), never, "its own questions, which came late");
   assertEquals(endsOf(() => 0), never, "registrations");
