@@ -45,7 +45,7 @@ export class OutdatedProgramError extends DraftyError {
 }
 
 /** What a machine gave where it had to give bytes, for an error. */
-export function kindOf(value: unknown): string {
+export function shownKind(value: unknown): string {
   if (value === undefined || value === null) return "nothing";
   return value instanceof Promise ? "a promise" : `a value of type ${typeof value}`;
 }

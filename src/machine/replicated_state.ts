@@ -24,7 +24,7 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
-import { kindOf, MachineError, OutdatedProgramError } from "./errors.ts";
+import { MachineError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
@@ -223,7 +223,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   protected execute(write: LoggedCommand): Done {
     const result = this.#applied(write);
     if (!(result instanceof Uint8Array)) {
-      throw this.#broken(`gave ${kindOf(result)} for entry ${write.index}; give a Uint8Array, at once`);
+      throw this.#broken(`gave ${shownKind(result)} for entry ${write.index}; give a Uint8Array, at once`);
     }
     if (result.length > MAX_RESULT_BYTES) {
       throw this.#broken(
@@ -268,7 +268,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       yield* sessions;
       for (; page.done !== true; page = pages.next()) {
         if (!(page.value instanceof Uint8Array)) {
-          throw this.#broken(`captured ${kindOf(page.value)}; give each page as a Uint8Array`);
+          throw this.#broken(`captured ${shownKind(page.value)}; give each page as a Uint8Array`);
         }
         const { length } = page.value;
         if (length < 1 || length > MAX_PAGE_BYTES) {

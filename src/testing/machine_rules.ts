@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_ANSWER_BYTES, MAX_PAGE_BYTES, MAX_RESULT_BYTES } from "../../packraft/mod.ts";
-import { digestOf, type EntryPlace, kindOf, type StateMachine } from "../machine/mod.ts";
+import { digestOf, type EntryPlace, shownKind, type StateMachine } from "../machine/mod.ts";
 import { inAnotherWorld } from "./other_world.ts";
 
 export interface Trial {
@@ -70,7 +70,7 @@ function whatApplyThrows({ make, commands }: Trial): string | undefined {
 
 function wrongResult({ make, commands }: Trial): string | undefined {
   for (const [at, result] of applyAll(make(), commands).entries()) {
-    if (!(result instanceof Uint8Array)) return `for ${shown(commands[at])} it gave ${kindOf(result)}`;
+    if (!(result instanceof Uint8Array)) return `for ${shown(commands[at])} it gave ${shownKind(result)}`;
     if (result.length > MAX_RESULT_BYTES) return `the result of ${shown(commands[at])} is longer`;
   }
 }
@@ -231,11 +231,7 @@ function changingPreparation(trial: Trial): string | undefined {
   const half = commands.length >>> 1;
   applyAll(machine, commands.slice(0, half));
   const before = stateOf(machine, trial);
-  try {
-    machine.prepare?.(commands);
-  } catch (error) {
-    return `it threw: ${error}`;
-  }
+  machine.prepare?.(commands);
   return differenceOf(before, stateOf(machine, trial), "after prepare()");
 }
 
