@@ -2,12 +2,17 @@
  * What a put and a get cost in this checkout beside another one, in turns, in one run:
  *
  *     git worktree add /tmp/before REVISION
- *     deno run -A bench/versions.ts /tmp/before [--rounds 15] [--inflight 1,64,256] [--connect] [--code] [--json]
+ *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
+ *       [--inflight 1,64,256] [--connect] [--code] [--json]
  *
  * Both clusters stand there all the time, and are loaded for a third of a second each, by a client of their own
  * version. What else the machine does falls on both alike; what is shown is the median of the ratios of the pairs.
  * Processor time is that of the client and all nodes together. With `--connect` the client is Deno's own of Deno KV. Linux
  * only.
+ *
+ * Two clusters of the same version differ by more than the rounds of one do. So a difference of a few percent needs
+ * `--pairs`, which starts both clusters anew each time. With one request in flight, V8 still compiles the code after ten
+ * seconds: `--warm-seconds` lets it finish.
  *
  * With `--code` three nodes of each version run in one process, without sockets, disks and a client: what is left is
  * their code, which other programs disturb least.
@@ -26,7 +31,7 @@ const HERE = new URL("..", import.meta.url).pathname;
 const WORKER = new URL("versions_worker.ts", import.meta.url).pathname;
 const CODE_WORKER = new URL("versions_code_worker.ts", import.meta.url).pathname;
 const SLICE_MS = 333;
-const WARM_UP_MS = 2_000;
+const WARM_SLICE_MS = 1_000;
 
 /** A cluster of one version, and its client, in a process of their own. */
 class Version implements AsyncDisposable {
@@ -82,28 +87,37 @@ interface Comparison {
   readonly wallUs: number;
   /** This one divided by the other: 1.05 is 5 % dearer. */
   readonly processorRatio: number;
+  /** The same for each pair of clusters, the least first. */
+  readonly pairRatios: readonly number[];
   readonly clientRatio: number;
   readonly leaderRatio: number;
   readonly wallRatio: number;
 }
 
-async function compare(
-  other: string,
-  worker: string,
-  rounds: number,
-  inflights: readonly number[],
-  isConnect: boolean,
-  tokens: string | undefined,
-): Promise<Comparison[]> {
+interface Plan {
+  /** The path of the other checkout. */
+  readonly other: string;
+  readonly worker: string;
+  readonly tokens: string | undefined;
+  readonly loads: readonly Omit<Load, "forMs">[];
+  readonly warmUpMs: number;
+  readonly rounds: number;
+}
+
+/** One load in one round, here and in the other checkout. */
+type Round = readonly [now: Cost, before: Cost];
+
+/** Starts a pair of clusters. Returns the rounds of each load. */
+async function measurePair({ other, worker, tokens, loads, warmUpMs, rounds }: Plan): Promise<Round[][]> {
   await using now = new Version(HERE, worker, tokens);
   await using before = new Version(other, worker);
-  const loads = inflights.flatMap((inflight) =>
-    (["put", "get"] as const).map((work) => ({ work, inflight, isConnect }))
-  );
-  for (const load of loads) {
-    for (const version of [now, before]) await version.load({ ...load, forMs: WARM_UP_MS });
+  // In turns as well: V8 throws away compiled code in a process that has been idle for some seconds.
+  for (let warmedMs = 0; warmedMs < warmUpMs; warmedMs += WARM_SLICE_MS) {
+    for (const load of loads) {
+      for (const version of [now, before]) await version.load({ ...load, forMs: WARM_SLICE_MS });
+    }
   }
-  const costs = loads.map((): [Cost, Cost][] => []);
+  const costs = loads.map((): Round[] => []);
   for (let round = 0; round < rounds; round++) {
     for (const [at, load] of loads.entries()) {
       const first = round % 2 === 0 ? now : before;
@@ -115,37 +129,51 @@ async function compare(
       costs[at]?.push(first === now ? [a, b] : [b, a]);
     }
   }
-  return loads.map((load, at) => {
-    const pairs = costs[at] ?? [];
-    const median = (of: (pair: [Cost, Cost]) => number) => medianOf(pairs.map(of));
-    return {
-      ...load,
-      processorUs: median(([{ processorUs }]) => processorUs),
-      wallUs: median(([{ wallUs }]) => wallUs),
-      processorRatio: median(([a, b]) => a.processorUs / b.processorUs),
-      clientRatio: median(([a, b]) => a.clientUs / b.clientUs),
-      leaderRatio: median(([a, b]) => a.leaderUs / b.leaderUs),
-      wallRatio: median(([a, b]) => a.wallUs / b.wallUs),
-    };
-  });
+  return costs;
+}
+
+/** @param pairs the rounds of `load`, for each pair of clusters */
+function comparisonOf(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Comparison {
+  const median = (of: (round: Round) => number) => medianOf(pairs.flat().map(of));
+  const processorRatioOf = ([a, b]: Round) => a.processorUs / b.processorUs;
+  return {
+    ...load,
+    processorUs: median(([{ processorUs }]) => processorUs),
+    wallUs: median(([{ wallUs }]) => wallUs),
+    processorRatio: median(processorRatioOf),
+    pairRatios: pairs.map((rounds) => medianOf(rounds.map(processorRatioOf))).sort((a, b) => a - b),
+    clientRatio: median(([a, b]) => a.clientUs / b.clientUs),
+    leaderRatio: median(([a, b]) => a.leaderUs / b.leaderUs),
+    wallRatio: median(([a, b]) => a.wallUs / b.wallUs),
+  };
 }
 
 async function main(): Promise<void> {
   const given = parseArgs(Deno.args, {
-    string: ["rounds", "inflight", "tokens"],
+    string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "tokens"],
     boolean: ["json", "connect", "code"],
   });
   const [other] = given._;
   if (other === undefined) throw new RangeError("give the path of the other checkout");
-  const inflights = `${given.inflight ?? "1,64,256"}`.split(",").map(Number);
-  const comparisons = await compare(
-    Deno.realPathSync(`${other}`),
-    given.code === true ? CODE_WORKER : WORKER,
-    Number(given.rounds ?? 15),
-    inflights,
-    given.connect === true,
-    given.tokens === undefined ? undefined : `${given.tokens}`,
+  const works = (["put", "get"] as const).filter((work) => `${given.work ?? work}`.split(",").includes(work));
+  const loads = `${given.inflight ?? "1,64,256"}`.split(",").flatMap((inflight) =>
+    works.map((work) => ({ work, inflight: Number(inflight), isConnect: given.connect === true }))
   );
+  const plan = {
+    other: Deno.realPathSync(`${other}`),
+    worker: given.code === true ? CODE_WORKER : WORKER,
+    tokens: given.tokens === undefined ? undefined : `${given.tokens}`,
+    loads,
+    warmUpMs: Number(given["warm-seconds"] ?? 2) * 1_000,
+    rounds: Number(given.rounds ?? 15),
+  };
+  const pairs: Round[][][] = [];
+  const pairCount = Number(given.pairs ?? 1);
+  while (pairs.length < pairCount) {
+    if (pairCount > 1) console.error(`pair ${pairs.length + 1} of ${pairCount}`);
+    pairs.push(await measurePair(plan));
+  }
+  const comparisons = loads.map((load, at) => comparisonOf(load, pairs.map((costs) => costs[at] ?? [])));
   if (given.json) return console.log(JSON.stringify(comparisons));
   const table = new Table({
     head: [
@@ -153,6 +181,7 @@ async function main(): Promise<void> {
       "in flight",
       "processor time",
       "beside the other",
+      "pairs",
       "client",
       "leader",
       "time",
@@ -167,6 +196,7 @@ async function main(): Promise<void> {
       one.inflight,
       `${one.processorUs.toFixed(1)} us`,
       times(one.processorRatio),
+      `${one.pairRatios[0]?.toFixed(2)} to ${one.pairRatios.at(-1)?.toFixed(2)}`,
       times(one.clientRatio),
       times(one.leaderRatio),
       `${one.wallUs.toFixed(1)} us`,
