@@ -209,40 +209,15 @@ export type RecordOf<F extends Fields> = { readonly [Name in keyof F]: TypeOf<F[
 /** The fields of a record whose values are of type `T`. */
 export type FieldsOf<T> = { readonly [Name in keyof T]: Schema<T[Name]> };
 
+/** The schema of a record, which knows its fields. */
+export interface RecordSchema<T> extends Schema<T> {
+  /** By their names, in the order in which they are written. */
+  readonly fields: Fields;
+}
+
 /** Fields one after the other, in the order in which they are declared. */
-export function record<F extends Fields>(fields: F): Schema<RecordOf<F>> {
-  const entries = Object.entries(fields).map(([name, schema]) => ({ name, schema }));
-  return {
-    shape: {
-      kind: "record",
-      fields: Object.fromEntries(entries.map(({ name, schema }) => [name, schema.shape])),
-    },
-    minBytes: entries.reduce((sum, { schema }) => sum + schema.minBytes, 0),
-    write(writer, value) {
-      let field = "";
-      try {
-        for (const { name, schema } of entries) {
-          field = name;
-          schema.write(writer, value[name]);
-        }
-      } catch (error) {
-        throw inField(field, error);
-      }
-    },
-    read(reader) {
-      const value: Record<string, unknown> = {};
-      let field = "";
-      try {
-        for (const { name, schema } of entries) {
-          field = name;
-          value[name] = schema.read(reader);
-        }
-      } catch (error) {
-        throw inField(field, error);
-      }
-      return value as RecordOf<F>;
-    },
-  };
+export function record<F extends Fields>(fields: F): RecordSchema<RecordOf<F>> {
+  return recordOf(fields, []);
 }
 
 /** The values of `T`, whose fields `Name` may be absent. */
@@ -253,22 +228,51 @@ export type WithOptional<T, Name extends keyof T> = Omit<T, Name> & { readonly [
  * list, and numbers, which are empty at 0.
  */
 export function withOptional<T, Name extends keyof T & string>(
-  whole: Schema<T>,
+  whole: RecordSchema<T>,
   ...names: readonly Name[]
 ): Schema<WithOptional<T, Name>> {
-  const { shape } = whole;
-  const kindOf = (name: string) => shape.kind === "record" ? shape.fields[name]?.kind : undefined;
-  const nothing = Object.fromEntries(names.map((name) => [name, emptyOf(kindOf(name))]));
+  return recordOf(whole.fields, names);
+}
+
+function recordOf<T>(fields: Fields, optional: readonly string[]): RecordSchema<T> {
+  const entries = Object.entries(fields).map(([name, schema]) => ({
+    name,
+    schema,
+    /** What is written where the field is absent; undefined if it must be there. */
+    empty: optional.includes(name) ? emptyOf(schema.shape.kind) : undefined,
+  }));
   return {
-    ...whole,
-    shape: shape.kind === "record" ? { ...shape, optional: names } : shape,
-    write: (writer, value) => whole.write(writer, { ...nothing, ...value } as T),
+    fields,
+    shape: {
+      kind: "record",
+      fields: Object.fromEntries(entries.map(({ name, schema }) => [name, schema.shape])),
+      ...(optional.length === 0 ? {} : { optional }),
+    },
+    minBytes: entries.reduce((sum, { schema }) => sum + schema.minBytes, 0),
+    write(writer, value) {
+      let field = "";
+      try {
+        for (const { name, schema, empty } of entries) {
+          field = name;
+          schema.write(writer, value[name as keyof T] ?? empty);
+        }
+      } catch (error) {
+        throw inField(field, error);
+      }
+    },
     read(reader) {
-      const value = whole.read(reader);
-      if (!names.some((name) => isEmpty(value[name]))) return value;
-      const present: Partial<T> = {};
-      for (const name in value) if (!(name in nothing && isEmpty(value[name]))) present[name] = value[name];
-      return present as T;
+      const value: Record<string, unknown> = {};
+      let field = "";
+      try {
+        for (const { name, schema, empty } of entries) {
+          field = name;
+          const read = schema.read(reader);
+          if (empty === undefined || !isEmpty(read)) value[name] = read;
+        }
+      } catch (error) {
+        throw inField(field, error);
+      }
+      return value as T;
     },
   };
 }
@@ -276,7 +280,7 @@ export function withOptional<T, Name extends keyof T & string>(
 /** No bytes, and no items. */
 const NOTHING = new Uint8Array();
 
-function emptyOf(kind: Shape["kind"] | undefined): unknown {
+function emptyOf(kind: Shape["kind"]): unknown {
   return kind === "text" ? "" : kind === "varint" ? 0 : NOTHING;
 }
 

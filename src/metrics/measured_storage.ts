@@ -4,6 +4,7 @@
  * @module
  */
 import type { DurableStorage } from "../storage/durable_storage.ts";
+import { ForwardingStorage } from "../storage/forwarding_storage.ts";
 import type { Histogram } from "./histogram.ts";
 
 /** The same storage, with the times of its syncs in `syncs`. */
@@ -12,7 +13,7 @@ export function measuredStorage(
   syncs: Histogram,
   now: () => number,
 ): DurableStorage {
-  return storageWithSync(storage, () => {
+  return new StorageWithSync(storage, () => {
     const beganMs = now();
     storage.sync();
     syncs.observe(now() - beganMs);
@@ -20,21 +21,11 @@ export function measuredStorage(
 }
 
 /** The same storage, with another way to sync. */
-export function storageWithSync(storage: DurableStorage, sync: () => void): DurableStorage {
-  return {
-    takeRecovered: () => storage.takeRecovered(),
-    nameCluster: (clusterUid) => storage.nameCluster(clusterUid),
-    get logBytes() {
-      return storage.logBytes;
-    },
-    get snapshot() {
-      return storage.snapshot;
-    },
-    append: (persist) => storage.append(persist),
-    sync,
-    readEntries: (after, upTo) => storage.readEntries(after, upTo),
-    beginSnapshot: (position) => storage.beginSnapshot(position),
-    openSnapshot: () => storage.openSnapshot(),
-    beginReceiving: (info) => storage.beginReceiving(info),
-  };
+export class StorageWithSync extends ForwardingStorage {
+  override readonly sync: () => void;
+
+  constructor(storage: DurableStorage, sync: () => void) {
+    super(storage);
+    this.sync = sync;
+  }
 }

@@ -17,7 +17,7 @@ import { lastIndexOf, type NodeId, type Speaker } from "../raft/mod.ts";
 import type { ReplicaOptions, ReplicaOutput, ReplicaRequest } from "../replica/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
 import { MeasuredReplica, type TimedAsker } from "./measured_replica.ts";
-import { storageWithSync } from "./measured_storage.ts";
+import { StorageWithSync } from "./measured_storage.ts";
 import { kindOf, type NodeMetrics } from "./node_metrics.ts";
 
 /** A step of a trace that has begun. */
@@ -68,7 +68,7 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
     super(
       metrics,
       now,
-      { ...options, storage: storageWithSync(storage, () => this.#sync(storage)) },
+      { ...options, storage: new StorageWithSync(storage, () => this.#sync(storage)) },
       {
         ...output,
         send: (to, message) => {

@@ -25,7 +25,7 @@ import { nodeOptions, proofOf, replicaOptions } from "./node_options.ts";
 import { sentenceOfStart } from "./start_sentence.ts";
 import { crashOf, Violation } from "./violation.ts";
 import { WatchedReplica } from "./watched_replica.ts";
-import { watchedStorage } from "./watched_storage.ts";
+import { WatchedStorage } from "./watched_storage.ts";
 
 /** Where a machine's directory is, on its own disk. */
 export const DATA_PATH = "/data";
@@ -175,7 +175,7 @@ export class Machine {
     const replica = this.#replica = new WatchedReplica(
       {
         ...replicaOptions(options, settings, mutant, this.#life),
-        storage: watchedStorage(this.id, storage, recovered, checker, this.#hooks),
+        storage: new WatchedStorage(this.id, storage, recovered, checker, this.#hooks),
         store,
       },
       output,

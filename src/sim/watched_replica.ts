@@ -4,7 +4,13 @@
  *
  * @module
  */
-import { type ClientResponse, type Entry, type PeerMessage, singlesOf } from "../../packraft/mod.ts";
+import {
+  ByteArena,
+  type ClientResponse,
+  type Entry,
+  type PeerMessage,
+  singlesOf,
+} from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
 import type { NodeId, RaftView, Speaker } from "../raft/mod.ts";
@@ -168,27 +174,30 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   }
 }
 
+/** The bytes of requests that wait for their answers. */
+const KEPT = new ByteArena();
+
 /** A request with its own bytes, because the buffer that it came in is used again. */
 function ownRequest(request: ReplicaRequest): ReplicaRequest {
   switch (request.type) {
     case "PutRequest": {
       const { clientId, key, value } = request;
-      return { ...request, clientId: clientId.slice(), key: key.slice(), value: value.slice() };
+      return { ...request, clientId: KEPT.copy(clientId), key: KEPT.copy(key), value: KEPT.copy(value) };
     }
     case "SubmitRequest":
-      return { ...request, clientId: request.clientId.slice(), command: request.command.slice() };
+      return { ...request, clientId: KEPT.copy(request.clientId), command: KEPT.copy(request.command) };
     case "QueryRequest":
-      return { ...request, question: request.question.slice() };
+      return { ...request, question: KEPT.copy(request.question) };
     case "DeleteRequest":
-      return { ...request, clientId: request.clientId.slice(), key: request.key.slice() };
+      return { ...request, clientId: KEPT.copy(request.clientId), key: KEPT.copy(request.key) };
     case "PutManyRequest":
       return {
         ...request,
-        clientId: request.clientId.slice(),
-        pairs: request.pairs.map(({ key, value }) => ({ key: key.slice(), value: value.slice() })),
+        clientId: KEPT.copy(request.clientId),
+        pairs: request.pairs.map(({ key, value }) => ({ key: KEPT.copy(key), value: KEPT.copy(value) })),
       };
     case "GetRequest":
-      return { ...request, key: request.key.slice() };
+      return { ...request, key: KEPT.copy(request.key) };
     default:
       return request;
   }

@@ -56,7 +56,7 @@ function generalOf(shape: Shape): Schema<unknown> {
       return list(generalOf(shape.item), shape) as Schema<unknown>;
     case "record": {
       const fields = Object.entries(shape.fields).map(([name, field]) => [name, generalOf(field)]);
-      const whole = record(Object.fromEntries(fields)) as Schema<Record<string, unknown>>;
+      const whole = record<Record<string, Schema<unknown>>>(Object.fromEntries(fields));
       return (shape.optional === undefined ? whole : withOptional(whole, ...shape.optional)) as Schema<
         unknown
       >;
