@@ -17,7 +17,7 @@
 import type { AppendEntriesResponse, LifeNotice } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
 import type { Progress } from "./progress.ts";
-import { becomeRejoining } from "./rejoin.ts";
+import { becomeRejoining } from "./rejoin_role.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId, PeerMessage } from "./types.ts";

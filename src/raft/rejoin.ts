@@ -26,16 +26,9 @@
  * This needs a majority without this server that can elect a leader. In two cases there is none, and for these the
  * server asks all others:
  *
- * - *A new cluster.* Nobody remembers anything, and all have said so. (`isNewCluster` stands for those who do not
- *   answer, until somebody tells of a past.)
- * - *A cluster that was moved* with all its directories, or restored from backups that were made one after the other.
- *   Each server finds that its files were copied, and none knows whether they are the newest. The server waits until
- *   all have answered. If too few of them are whole to go on without it, it accepts its files as they are, in a term in
- *   which it can have promised nothing. It may have acknowledged entries that it lacks. But every server that has such
- *   an entry has told where its log ends. The log with the latest end has every committed entry that any of them has,
- *   because it is a part of the log of a leader. So the server owes that end (`owedEnd`, durable). Until its own log
- *   has come there, it does not stand, and it votes for nobody whose log ends before it. The same holds for the
- *   directory of an earlier life: it goes on in the newest life that is known.
+ * - *A new cluster* (`new_cluster.ts`). Nobody remembers anything, and all have said so.
+ * - *A cluster that was moved* (`moved_cluster.ts`). Each server finds that its files were copied. It goes on with them,
+ *   and owes the end of the log that has most.
  *
  * Such a server may not know who "all others" are. Members have come and gone since its files were written, or since
  * somebody wrote its configuration file. So each answer names the members that the answering server knows, and the
@@ -52,42 +45,29 @@
 import type { RejoinRequest, RejoinResponse } from "../../packraft/mod.ts";
 import { isOutdated } from "./feature_levels.ts";
 import { isNewer, memberOf, votersOf } from "./configurations.ts";
+import { maybeAcceptFiles } from "./moved_cluster.ts";
+import { maybeBeginCluster } from "./new_cluster.ts";
 import { isElsewhere, isNewLife, maybeBeginLife } from "./new_lives.ts";
-import type { RejoinAnswer, Rejoining } from "./role.ts";
+import {
+  becomeRejoining,
+  configurationsInPlay,
+  hasWaited,
+  learnersToAsk,
+  remembers,
+  tellOnce,
+  toBeAsked,
+} from "./rejoin_role.ts";
+import type { Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import { becomeFollower, setRole } from "./transitions.ts";
-import type { Configuration, LogPosition, NodeId, PeerMessage, RaftEvent, Recall } from "./types.ts";
+import { becomeFollower } from "./transitions.ts";
+import type { Configuration, NodeId, PeerMessage } from "./types.ts";
 
 /** A cluster has a few members, and anyone may claim to be one. */
 const MAX_HEARD = 16;
 /** For how many election timeouts another life of this node must be alive to prove that two run at once. */
 const ELSEWHERE_TIMEOUTS = 10;
-/** For how many election timeouts the server waits for nodes that have spoken and are no members as far as it knows. */
-const HEARD_TIMEOUTS = 10;
 /** How often a server that must not lead waits for another leader before it asks the others once more. */
 const DEBT_TIMEOUTS = 10;
-
-/** Stops taking part, and asks the others. */
-export function becomeRejoining(state: ServerState, recall: Exclude<Recall, "whole">, reason: string): void {
-  // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
-  const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
-  state.rivals.noteAsked(round);
-  setRole(state, {
-    name: "rejoining",
-    recall,
-    round,
-    answers: new Map(),
-    committed: state.committedConfiguration,
-    others: [state.configurations.newest],
-    isMixed: false,
-    heard: new Set(),
-    beganMs: state.nowMs,
-    askDueMs: state.nowMs,
-    elsewhere: undefined,
-    hopelessSinceMs: undefined,
-    told: new Map(),
-  }, reason);
-}
 
 /** Why a server that starts with such a disk has to ask. */
 export const REJOIN_REASONS = {
@@ -137,26 +117,6 @@ function isSpokenTo(state: ServerState, role: Rejoining): boolean {
     const hasLog = role.recall === "copied" && answer.recall !== "lost" && answer.lastLogIndex > 0;
     return answer.recall !== "new" && !learners.includes(node) && !hasLog;
   });
-}
-
-/** The configurations that may be in force: the newest that is known to be committed, and what may follow it. */
-export function configurationsInPlay({ committed, others }: Rejoining): readonly Configuration[] {
-  return [committed, ...others.filter((other) => isNewer(other, committed))];
-}
-
-/** All voters of the configurations that may be in force, without this server. */
-function toBeAsked(state: ServerState, role: Rejoining): NodeId[] {
-  const voters = new Set(configurationsInPlay(role).flatMap(votersOf));
-  return [...voters].filter((voter) => voter !== state.id).sort((a, b) => a - b);
-}
-
-/** The learners that may be voters by now. One that has not begun needs another entry first, which the voters commit. */
-function learnersToAsk(state: ServerState, role: Rejoining): NodeId[] {
-  if (role.recall !== "copied") return [];
-  const voters = toBeAsked(state, role);
-  const begun = configurationsInPlay(role).flatMap(({ members }) => members)
-    .filter(({ id, admission }) => admission > 0 && id !== state.id && !voters.includes(id));
-  return [...new Set(begun.map(({ id }) => id))];
 }
 
 // ------------------------------------------------------------------------------------ who is asked
@@ -234,72 +194,66 @@ function noteElsewhere(
   tellOnce(state, role, { kind: "runsElsewhere", saidBy: from });
 }
 
+/** Goes on without a leader's help, where none can come. */
 function maybeRejoin(state: ServerState, role: Rejoining): void {
-  const asked = toBeAsked(state, role);
   const inPlay = configurationsInPlay(role);
   if (!inPlay.some((one) => memberOf(one, state.id) !== undefined)) {
     const members = role.committed.members.map(({ id }) => id);
     return tellOnce(state, role, { kind: "notRegistered", members });
   }
-  // A server that seems to be alone may have members by now. They speak to it before this time is over.
-  const hasWaited = state.nowMs - role.beganMs >= state.options.electionTimeoutMs.max;
-  const isVouchedFor = role.recall === "new" && state.options.isNewCluster === true;
-  if (asked.length === 0 && (isSpokenTo(state, role) || !(hasWaited || isVouchedFor))) return;
+  const asked = toBeAsked(state, role);
+  if (asked.length === 0 && !isSurelyAlone(state, role)) return;
   const answered = asked.filter((node) => role.answers.has(node));
   const haveAllAnswered = answered.length >= state.rules.rejoinAnswers(asked.length + 1);
-  if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered, hasWaited)) return;
+  if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered)) return;
   // A server that has forgotten its cluster cannot tell which of two is its own. The leader that lets it begin a life
   // settles that.
   if (!haveAllAnswered || role.isMixed) return;
-
-  const recallOf = (node: NodeId) => node === state.id ? role.recall : role.answers.get(node)?.recall;
-  // A log may know a later life of a node: then that node does not count for servers with that log.
-  const isWhole = (node: NodeId, one: Configuration) =>
-    recallOf(node) === "whole" && (role.answers.get(node)?.ownLife ?? 0) >= (memberOf(one, node)?.life ?? 0);
-  const remembers = (node: NodeId) => recallOf(node) === "whole" || recallOf(node) === "copied";
-  const has = (one: Configuration, counts: (node: NodeId, one: Configuration) => boolean) => {
-    const voters = votersOf(one);
-    return voters.filter((voter) => counts(voter, one)).length >= state.rules.quorum(voters.length);
-  };
-  // These servers can elect a leader, and that leader lets this server begin anew.
-  if (inPlay.every((one) => has(one, isWhole))) return void (role.hopelessSinceMs = undefined);
-  if (!inPlay.every((one) => has(one, remembers))) {
-    if (inPlay.some((one) => has(one, isWhole))) return void (role.hopelessSinceMs = undefined);
-    // This server does not give up at once: an answer may be older than the return of the server that sent it. So all
-    // have to answer again.
-    if (role.hopelessSinceMs === undefined) {
-      role.hopelessSinceMs = state.nowMs;
-      return role.answers.clear();
-    }
-    if (state.nowMs - role.hopelessSinceMs < state.options.electionTimeoutMs.max) return;
-    const without = asked.filter((node) => !remembers(node));
-    return tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
-  }
+  const prospect = prospectOf(state, role, inPlay);
+  if (prospect === "none") return maybeGiveUp(state, role, asked);
   role.hopelessSinceMs = undefined;
-  // The others go on first. No majority needs a learner, and it must not begin without an entry (`learnersToAsk`).
-  if (role.recall !== "copied" || !inPlay.some((one) => votersOf(one).includes(state.id))) return;
-  if (!learnersToAsk(state, role).every((node) => role.answers.has(node))) return;
-  // Files that are older than a member do not name it. But such a member asks this server, which then hears of it.
-  const haveHeardAnswered = [...role.heard].every((node) => role.answers.has(node));
-  const isLate = state.nowMs - role.beganMs >= HEARD_TIMEOUTS * state.options.electionTimeoutMs.max;
-  if (!hasWaited || !(haveHeardAnswered || isLate)) return;
-  const own = { index: state.log.lastIndex, term: state.log.lastTerm };
-  const furthest = asked.filter(remembers).flatMap((node) => endOf(role.answers.get(node)))
-    .reduce((a, b) => isNewer(b, a) ? b : a, own);
-  // A learner or a removed node cannot lead. But it may have the only copy of a committed entry.
-  const better = [...role.answers.keys()].filter((node) => knowsBetter(role.answers.get(node), furthest))
-    .sort((a, b) => a - b);
-  if (better.length > 0) return tellOnce(state, role, { kind: "outdated", by: better });
-  const terms = [...role.answers.values()].map(({ term }) => term);
-  const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...terms);
-  if (state.isAtEnd(newestTerm)) return;
-  const reason = furthest === own
-    ? "the whole cluster was moved, and nobody has more"
-    : `the whole cluster was moved, and the log that has most ends with entry ${furthest.index}`;
-  // This may be the directory of an earlier life. The server owes what it did in the later life, like all else that it
-  // lacks.
-  state.life = Math.max(state.life, ...[...role.answers.values()].map(({ life }) => life));
-  rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
+  if (prospect === "copies" && role.recall === "copied") maybeAcceptFiles(state, role);
+}
+
+/** A server that seems to be the only voter may have members by now. They speak to it within an election timeout. */
+function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
+  if (isSpokenTo(state, role)) return false;
+  return hasWaited(state, role) || (role.recall === "new" && state.options.isNewCluster === true);
+}
+
+/**
+ * Who can elect a leader, which then lets this server begin anew: servers that are whole; or those and the servers with
+ * copied files, which have to go on first; or nobody.
+ */
+function prospectOf(
+  state: ServerState,
+  role: Rejoining,
+  inPlay: readonly Configuration[],
+): "whole" | "copies" | "none" {
+  const hasMajority = (one: Configuration, counts: (node: NodeId) => boolean) => {
+    const voters = votersOf(one);
+    return voters.filter(counts).length >= state.rules.quorum(voters.length);
+  };
+  const isWholeEnough = (one: Configuration) =>
+    hasMajority(one, (node) => {
+      const answer = node === state.id ? undefined : role.answers.get(node);
+      // A log may know a later life of a node: then that node does not count for servers with that log.
+      return answer?.recall === "whole" && answer.ownLife >= (memberOf(one, node)?.life ?? 0);
+    });
+  if (inPlay.every(isWholeEnough)) return "whole";
+  if (inPlay.every((one) => hasMajority(one, (node) => remembers(state, role, node)))) return "copies";
+  return inPlay.some(isWholeEnough) ? "whole" : "none";
+}
+
+/** Not at once: an answer may be older than the return of the server that sent it. So all have to answer again. */
+function maybeGiveUp(state: ServerState, role: Rejoining, asked: readonly NodeId[]): void {
+  if (role.hopelessSinceMs === undefined) {
+    role.hopelessSinceMs = state.nowMs;
+    return role.answers.clear();
+  }
+  if (state.nowMs - role.hopelessSinceMs < state.options.electionTimeoutMs.max) return;
+  const without = asked.filter((node) => !remembers(state, role, node));
+  tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
 }
 
 /**
@@ -310,38 +264,6 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
 export function maybeAskAnew(state: ServerState): void {
   if (!state.isInDebt || ++state.waitsInDebt < DEBT_TIMEOUTS) return;
   becomeRejoining(state, "copied", "its files are older than those of others, and nobody who has more leads");
-}
-
-/** Begins with an empty log if nobody has a past: all have said so, or an operator vouches for those who are silent. */
-function maybeBeginCluster(
-  state: ServerState,
-  role: Rejoining,
-  haveAllAnswered: boolean,
-  hasWaited: boolean,
-): boolean {
-  const isToldOfPast = [...role.answers.values()].some(({ recall, term }) =>
-    recall !== "new" && (recall !== "whole" || term > 0)
-  );
-  if (!state.rules.mayBeNew(state.options.isNewCluster === true, isToldOfPast)) return false;
-  if (haveAllAnswered) {
-    state.isVouchedFor = state.options.isNewCluster === true;
-    rejoin(state, 0, "all nodes are new");
-    return true;
-  }
-  const haveHeardAnswered = [...role.heard].every((node) => role.answers.has(node));
-  if (!state.options.isNewCluster || !hasWaited || !haveHeardAnswered) return false;
-  state.isVouchedFor = true;
-  rejoin(state, 0, "the cluster is new, as it was told, and nobody knows better");
-  return true;
-}
-
-function endOf(answer: RejoinAnswer | undefined): LogPosition[] {
-  return answer === undefined ? [] : [{ index: answer.lastLogIndex, term: answer.lastLogTerm }];
-}
-
-/** Whether an answer tells of a committed entry that no possible leader has. */
-function knowsBetter(answer: RejoinAnswer | undefined, furthest: LogPosition): boolean {
-  return answer !== undefined && isNewer({ index: answer.commitIndex, term: answer.commitTerm }, furthest);
 }
 
 /** Goes on in a new life, under the leader that has noted it in the log. */
@@ -358,27 +280,6 @@ function beginLife(
   }
   becomeFollower(state, state.currentTerm, 0, `node ${leader} has let it begin anew`);
   state.outbox.tell({ kind: "rejoined", term: state.currentTerm });
-}
-
-/** Goes on with what the disk holds, in a term in which this server can have promised nothing. */
-function rejoin(state: ServerState, term: number, reason: string, owedEnd?: LogPosition): void {
-  const { role } = state;
-  state.enterTerm(term, owedEnd);
-  state.waitsInDebt = 0;
-  if (role.name === "rejoining" && isNewer(role.committed, state.configurations.newest)) {
-    state.advanceConfiguration(role.committed);
-  }
-  becomeFollower(state, term, 0, reason);
-  state.outbox.tell({ kind: "rejoined", term });
-  // A lone voter has nobody to wait for.
-  if (state.isVoter && state.voters.length === 1) state.electionDeadlineMs = state.nowMs;
-}
-
-/** The server asks many times a second, but a person wants to know only once who is missing. */
-function tellOnce(state: ServerState, role: Rejoining, event: RaftEvent): void {
-  const text = JSON.stringify(event);
-  if (text !== role.told.get(event.kind)) state.outbox.tell(event);
-  role.told.set(event.kind, text);
 }
 
 /**

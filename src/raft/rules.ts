@@ -208,7 +208,7 @@ export const RAFT_RULES: Rules = {
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,
 
-  /** A cluster is new if nobody tells of a past. An operator's word helps against silence only (`rejoin.ts`). */
+  /** A cluster is new if nobody tells of a past. An operator's word helps against silence only (`new_cluster.ts`). */
   mayBeNew: (_isVouchedFor, isToldOfPast) => !isToldOfPast,
 
   /** A server asks whether it could win before it takes a new term with it to the others (PreVote; thesis, 9.6). */

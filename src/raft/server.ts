@@ -35,14 +35,13 @@ import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse
 import { memberOf } from "./configurations.ts";
 import {
   askAgain,
-  becomeRejoining,
-  configurationsInPlay,
   handleRejoinRequest,
   handleRejoinResponse,
   handleWhileRejoining,
   maybeDoubtVouching,
   REJOIN_REASONS,
 } from "./rejoin.ts";
+import { becomeRejoining, configurationsInPlay } from "./rejoin_role.ts";
 import { broadcastHeartbeat, flushAppends } from "./appends.ts";
 import {
   checkQuorum,

@@ -31,7 +31,7 @@ export class ServerState {
   votedFor: NodeId;
   /** The index of the entry with which the present life began; 0 for the cluster's own beginning (`lives.ts`). */
   life: number;
-  /** A server whose log ends before this must not lead. This server's own log may end before it (`rejoin.ts`). */
+  /** A server whose log ends before this must not lead. This server's own log may end before it (`moved_cluster.ts`). */
   owedEnd: LogPosition | undefined;
   /** The newest snapshot, which stands for all entries up to its index; index 0 if there is none. */
   snapshot: LogPosition;

@@ -1,6 +1,6 @@
 /**
  * A cluster all of whose directories were copied, some of them restored from backups of different moments, with other
- * members and other lives in between (src/raft/rejoin.ts): it serves again, and what any directory has is not lost.
+ * members and other lives in between (src/raft/moved_cluster.ts): it serves again, and what any directory has is not lost.
  */
 import { assertEquals } from "@std/assert";
 import type { NodeId } from "../../src/raft/mod.ts";

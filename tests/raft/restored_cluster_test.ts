@@ -1,4 +1,4 @@
-/** A cluster all of whose directories were copied or restored (src/raft/rejoin.ts): what any of them has is not lost. */
+/** A cluster all of whose directories were copied or restored (src/raft/moved_cluster.ts): what any of them has is not lost. */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 import { ELECTION_MAX_MS, type TestServer } from "./harness.ts";
