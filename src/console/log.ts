@@ -72,6 +72,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   diskFull: "warn",
   forgetful: "warn",
   ignored: "warn",
+  notAlone: "warn",
   notBelieved: "warn",
   notRegistered: "warn",
   outdated: "warn",

@@ -139,6 +139,7 @@ const KEPT: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "rejoinAsks",
   "rejoined",
   "notRegistered",
+  "notAlone",
   "atEnd",
   "configuration",
   "removed",

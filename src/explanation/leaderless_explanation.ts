@@ -133,6 +133,7 @@ function whyTooFew(view: ClusterView): string | undefined {
     `, for the disk of ${nodeList(empty.map(({ node }) => node))} is empty`,
     `, for the disks of ${nodeList(empty.map(({ node }) => node))} are empty`,
   );
+  if (voters.length === 1) return `the only voter may not vote${cause}`;
   return `${quorum} of ${counted(voters.length, "voter")} have to vote, and ${only(able)} may${cause}`;
 }
 
@@ -179,17 +180,23 @@ function explainFollowing({ leader: inForce }: ClusterView, report: NodeReport):
  */
 function explainRejoining(view: ClusterView, report: NodeReport): string {
   const { node } = report;
+  return `node ${node} takes no part yet, since ${reasonText(report)}; ${whatRejoiningAwaits(view, node)}`;
+}
+
+function whatRejoiningAwaits(view: ClusterView, node: number): string {
   const others = view.voters.filter((voter) => voter !== node);
-  const silent = others.filter((voter) => view.reportOf(voter) === undefined);
   const able = view.reports.filter((other) => others.includes(other.node) && other.role !== "rejoining");
-  const wait = !view.isVoter(node) || able.length >= view.quorum
-    ? "it waits for a leader that lets it begin anew"
-    : silent.length === 0
-    ? "it asks all other voters what they remember"
-    : `it needs an answer of every other voter, and ${nodeList(silent)} ${
-      forCount(silent.length, "does", "do")
-    } not answer here`;
-  return `node ${node} takes no part yet, since ${reasonText(report)}; ${wait}`;
+  if (!view.isVoter(node) || able.length >= view.quorum) {
+    return "it waits for a leader that lets it begin anew";
+  }
+  if (others.length === 0) {
+    return "it is the only voter, and listens for nodes that remember more; its log names those that it hears";
+  }
+  const silent = others.filter((voter) => view.reportOf(voter) === undefined);
+  if (silent.length === 0) return "it asks all other voters what they remember";
+  return `it needs an answer of every other voter, and ${nodeList(silent)} ${
+    forCount(silent.length, "does", "do")
+  } not answer here`;
 }
 
 function explainOldLeader({ claim }: ClusterView, { node, term, waitingWrites }: NodeReport): string[] {

@@ -107,16 +107,16 @@ function noteHeard({ heard }: Rejoining, from: NodeId): void {
   if (heard.size < MAX_HEARD) heard.add(from);
 }
 
-/** Whether this server hears from a node that may know of a past with other members. */
-function isSpokenTo(state: ServerState, role: Rejoining): boolean {
+/** The nodes that speak to this server, and may know of a past with other members. */
+function strangersHeard(state: ServerState, role: Rejoining): NodeId[] {
   const learners = learnersToAsk(state, role);
-  return [...role.heard].some((node) => {
+  return [...role.heard].filter((node) => {
     const answer = role.answers.get(node);
     if (answer === undefined) return true;
     // It is no stranger if it is a learner. Nor is it if it has its log, which names no other members: it was removed.
     const hasLog = role.recall === "copied" && answer.recall !== "lost" && answer.lastLogIndex > 0;
     return answer.recall !== "new" && !learners.includes(node) && !hasLog;
-  });
+  }).sort((a, b) => a - b);
 }
 
 // ------------------------------------------------------------------------------------ who is asked
@@ -217,8 +217,12 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
 
 /** A server that seems to be the only voter may have members by now. They speak to it within an election timeout. */
 function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
-  if (isSpokenTo(state, role)) return false;
-  return hasWaited(state, role) || (role.recall === "new" && state.options.isNewCluster === true);
+  const by = strangersHeard(state, role);
+  if (!hasWaited(state, role)) {
+    return by.length === 0 && role.recall === "new" && state.options.isNewCluster === true;
+  }
+  if (by.length > 0) tellOnce(state, role, { kind: "notAlone", recall: role.recall, by });
+  return by.length === 0;
 }
 
 /**

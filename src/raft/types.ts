@@ -370,6 +370,8 @@ export type RaftEvent =
   | { readonly kind: "runsElsewhere"; readonly saidBy: NodeId }
   /** Its files were copied or put back, and others know more than they hold. */
   | { readonly kind: "outdated"; readonly by: readonly NodeId[] }
+  /** It knows of no other voter. But other nodes speak to it, which may remember more. */
+  | { readonly kind: "notAlone"; readonly recall: Recall; readonly by: readonly NodeId[] }
   /** This leader's state differs from that of `by`, and neither is the majority's: nobody can say which is wrong. */
   | { readonly kind: "disputed"; readonly by: readonly NodeId[]; readonly index: number }
   /** Too few nodes remember enough: this one can never be sure of what it promised. */

@@ -256,6 +256,11 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `has files that were copied or put back, and ${nodeList(event.by)} ${
         event.by.length === 1 ? "knows" : "know"
       } more than they hold: it waits for a leader (if none comes: "What to do" in docs/operations.md)`;
+    case "notAlone":
+      return `${whyRejoining(event.recall)}; it knows of no other voter, but hears from ${
+        nodeList(event.by)
+      }, which ` +
+        'may remember more: it waits for a leader (if none comes: "What to do" in docs/operations.md)';
     case "notRegistered":
       return `is not a member: the cluster is ${nodeList(event.members)}; it waits until it is registered`;
     case "atEnd":

@@ -194,6 +194,19 @@ explains("too few nodes that may vote", [
   WAITING,
 ]);
 
+Deno.test("explainCluster() does not say that the only voter asks other voters", () => {
+  const alone = report(1, {
+    role: "rejoining",
+    roleReason: "its disk is empty",
+    leader: 0,
+    configuration: voters(1),
+  });
+  assertEquals(explainCluster(cluster([alone])).slice(0, 2), [
+    "Nobody leads: the only voter may not vote, for the disk of node 1 is empty.",
+    "Node 1 takes no part yet, since its disk is empty; it is the only voter, and listens for nodes that remember more; its log names those that it hears.",
+  ]);
+});
+
 explains("a cluster of which no node answers", [], [
   "No node answers at 127.0.0.1:9001 (nothing listens there), 127.0.0.1:9002 (nothing listens there) and 127.0.0.1:9003 (nothing listens there): start the nodes, or check the addresses.",
 ]);

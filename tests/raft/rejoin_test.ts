@@ -171,6 +171,15 @@ Deno.test("a node alone that is spoken to has members that it has forgotten: it 
   assertEquals(node.asks(), [2]);
 });
 
+Deno.test("a node alone that waits because it is spoken to says once who speaks", () => {
+  for (const recall of ["new", "lost", "copied"] as const) {
+    const node = new Forgetful(recall, { voters: [1] });
+    node.receive(2, { type: "RejoinRequest", term: 4, round: 7 });
+    const told = toldOf("notAlone", node, () => node.answer(2, 4, "lost"));
+    assertEquals([node.view.role, told], ["rejoining", [{ kind: "notAlone", recall, by: [2] }]]);
+  }
+});
+
 // ---------------------------------------------------------------------------------- a moved cluster
 
 /** Its log has entries 1 and 2, the first of them committed, and it was in term 2. */
