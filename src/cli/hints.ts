@@ -1,6 +1,6 @@
 /**
- * Hints for people at the command line: which command or option helps after an error. The layers below name no
- * commands, because other programs use them too.
+ * Hints for people at the command line: what to do after an error, and which command or option helps. The layers below
+ * name no commands, because other programs use them too. No hint may destroy the last copy of the data.
  *
  * @module
  */
@@ -12,7 +12,13 @@ import { forCount, nodeList } from "../explanation/phrases.ts";
 import type { ElsewhereNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
-import type { CorruptLogError, DataDirectoryError } from "../storage/errors.ts";
+import type {
+  CorruptLogError,
+  DataDirectoryError,
+  IdentityError,
+  StorageIoError,
+} from "../storage/errors.ts";
+import type { FileSystemErrorCode } from "../storage/file_system.ts";
 
 /** The errors that have a hint. Their codes tell them apart. */
 type HintedError =
@@ -20,11 +26,13 @@ type HintedError =
   | CorruptLogError
   | DataDirectoryError
   | DivergedError
+  | IdentityError
   | ListenError
   | NotNowError
   | RefusedError
   | RemovedError
   | RequestError
+  | StorageIoError
   | UnauthenticatedError
   | UnknownNodeError;
 
@@ -47,13 +55,26 @@ export function hintOf(error: DraftyError): string | undefined {
       return '"drafty cert init" and "drafty token add operator --role admin" begin what protects it; who knows better ' +
         "gives --insecure, or insecure = true in cluster.toml";
     case "corruptLog":
-      return `"drafty check ${hinted.directory}" shows all of it; without a backup, "drafty recover ` +
-        `${hinted.directory}" goes on from what can be read`;
+      return `check the disk, then start node ${hinted.node} with a backup of ${hinted.directory}; "drafty check ` +
+        `${hinted.directory}" shows all of it; without a backup, "drafty recover ${hinted.directory}" goes on from what ` +
+        "can be read";
+    case "diskFailed":
+      return DISK_HINTS[hinted.problem];
     case "unfinishedRecovery":
-    case "forgottenPromises":
       return `drafty recover ${hinted.path}`;
+    case "forgottenPromises":
+      return "keep all directories, and start the other nodes with their own; if those are gone for good, " +
+        `docs/operations.md says how to go on from the best one that is left, such as: drafty recover ${hinted.path}`;
+    case "runsElsewhere":
+      return "stop one of the two, or start this one under an id of its own";
+    case "diverged":
+      return "move its data directory away, and keep it; then start the node with an empty one, to be given the state " +
+        "of the others. If it happens again, look at its memory and its disk";
+    case "disputed":
+      return "keep them all, and start this node again as it is: its state is made anew from its directory. If that " +
+        'does not end it, see "A state that differs" in docs/operations.md';
     case "contradicted":
-      return '"drafty log" shows its entries';
+      return 'keep it: "drafty log" shows its entries. To take part again, the node needs another, empty one';
     case "removed":
       return `to bring it back, register it again: drafty client register ${hinted.node} HOST:PEER:CLIENT`;
     case "refused":
@@ -65,6 +86,15 @@ export function hintOf(error: DraftyError): string | undefined {
       return undefined;
   }
 }
+
+const DISK_HINTS: Readonly<Record<FileSystemErrorCode, string>> = {
+  notFound: "something removed it while the node ran; restart the node",
+  exists: "something else made it while the node ran; restart the node",
+  denied: "give the user that runs the node read and write access",
+  noSpace: "free some space, then restart the node",
+  locked: "stop the process that holds it",
+  io: "check the disk, then restart the node",
+};
 
 /** The hint for a refused request, by the reason that the node gives. */
 function hintOfRefusal(reason: string): string | undefined {

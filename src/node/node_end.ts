@@ -1,5 +1,5 @@
 /**
- * The errors that end a node, with advice for people. No advice may destroy the last copy of the data.
+ * The errors that end a node. No advice in them may destroy the last copy of the data.
  *
  * @module
  */
@@ -14,14 +14,13 @@ export function endOf(cause: unknown): NodeEnd {
   return { reason: error.message, error };
 }
 
-/** The error of a node that cannot rejoin. No advice may destroy the last copy of the data. */
+/** The error of a node that cannot rejoin. */
 export function hopeless({ node, dataDirectory }: NodeOptions, damage: Damage | undefined): Error {
   if (damage !== undefined) return new CorruptLogError(damage, dataDirectory, node);
   return new DataDirectoryError(
     dataDirectory,
     `data directory ${dataDirectory} does not hold what node ${node} once promised, and too few of the other nodes ` +
-      "remember enough to tell. Nothing was changed. Keep all directories, and start the other nodes with their own; if " +
-      "those are gone for good, docs/operations.md says how to go on from the best one that is left",
+      "remember enough to tell. Nothing was changed, and any directory may have the only copy of a write",
     "forgottenPromises",
   );
 }
@@ -29,8 +28,7 @@ export function hopeless({ node, dataDirectory }: NodeOptions, damage: Damage | 
 /** The error of a node that also runs in another place. */
 export function runsElsewhere({ node, dataDirectory }: NodeOptions): IdentityError {
   return new IdentityError(
-    `node ${node} runs elsewhere too, with another data directory than ${dataDirectory}; stop one of the two, or ` +
-      "start this one under an id of its own",
+    `node ${node} runs elsewhere too, with another data directory than ${dataDirectory}`,
     "runsElsewhere",
   );
 }

@@ -60,22 +60,16 @@ export class MembersError extends DraftyError {
 }
 
 function wrongSince(index: number): string {
-  return `the state of this node differs from that of the majority since entry ${index}: it must not be read any more. ` +
-    "Move its data directory away, and keep it; then start the node with an empty one, to be given the state of the " +
-    "others. If it happens again, look to its memory and its disk";
+  return `the state of this node differs from that of the majority since entry ${index}: it must not be read any more`;
 }
 
-/** Either state may be the only good copy: no advice here may lead to the loss of one. */
 function disputedSince(index: number, nodes: readonly number[]): string {
   const others = `${nodes.length > 1 ? "nodes" : "node"} ${nodes.join(" and ")}`;
-  return `the states of this node and of ${others} differ since entry ${index}, and no majority says which is wrong. ` +
-    "Keep the data directories of all of them, and start this node again as it is: its state is made anew from them. " +
-    'If that does not end it, see "A state that differs" in docs/operations.md';
+  return `the states of this node and of ${others} differ since entry ${index}, and no majority says which is wrong: ` +
+    "each data directory may have the only good copy";
 }
 
-/** What is committed here may no longer be anywhere else. */
 function contradictedAt(index: number, leader: number): string {
   return `entry ${index} is committed here, and node ${leader}, which leads, has another in its place: the others were ` +
-    "started from older files. Nothing was changed, and this data directory may have the only copy of what the others " +
-    "lack: keep it. To take part again, the node needs another, empty one";
+    "started from older files. Nothing was changed, and this data directory may have the only copy of what they lack";
 }

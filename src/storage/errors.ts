@@ -1,6 +1,6 @@
 /**
- * What storage refuses to do, and why: one line for a person, a code for a program. Every message ends in what can be
- * done about it.
+ * What storage refuses to do, and why: one line for a person, a code for a program. A message about a wrong directory
+ * ends in the fix. What to do about a disk that fails is said by the command line (`src/cli/hints.ts`).
  *
  * @module
  */
@@ -69,10 +69,7 @@ export class CorruptLogError extends StorageError {
   readonly node: number;
 
   constructor(damage: Damage, directory: string, node: number) {
-    super(
-      `${describeDamage(damage)}; nothing was changed: check the disk, then start node ${node} ` +
-        `with a backup of ${directory}`,
-    );
+    super(`${describeDamage(damage)}; nothing was changed`);
     this.damage = damage;
     this.directory = directory;
     this.node = node;
@@ -93,7 +90,7 @@ export class StorageIoError extends StorageError {
   readonly problem: FileSystemErrorCode;
 
   constructor(cause: FileSystemError) {
-    super(`${cause.message}: ${FIXES[cause.code]}`, { cause });
+    super(cause.message, { cause });
     this.path = cause.path;
     this.problem = cause.code;
   }
@@ -138,12 +135,3 @@ export class IdentityError extends StorageError {
     this.code = code;
   }
 }
-
-const FIXES: Readonly<Record<FileSystemErrorCode, string>> = {
-  notFound: "something removed it while the node ran; restart the node",
-  exists: "something else made it while the node ran; restart the node",
-  denied: "give the user that runs the node read and write access",
-  noSpace: "free some space, then restart the node",
-  locked: "stop the process that holds it",
-  io: "check the disk, then restart the node",
-};

@@ -1,4 +1,4 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertNotMatch } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
 import { CommandError, endOfError, ENDS, EXIT_CODES, sentenceOf, UsageError } from "../../src/cli/errors.ts";
 import { adviceOf } from "../../src/cli/hints.ts";
@@ -6,20 +6,40 @@ import { IoError } from "../../src/cli/io.ts";
 import { NoLeaderError, OutcomeUnknownError, RefusedError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { RemovedError, UnknownNodeError } from "../../src/node/mod.ts";
-import { CorruptLogError, DataDirectoryError } from "../../src/storage/errors.ts";
+import { DivergedError } from "../../src/replica/mod.ts";
+import {
+  CorruptLogError,
+  DataDirectoryError,
+  IdentityError,
+  StorageIoError,
+} from "../../src/storage/errors.ts";
+import { FileSystemError } from "../../src/storage/file_system.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("read");
 
 const DAMAGE = { path: "data/2/log-1.pack", offset: 700, index: 9, problem: "bad checksum" };
+const DISPUTED = new DivergedError({ kind: "disputed", by: [2], index: 9 });
 
-Deno.test("an error of a lower layer says what is wrong, and the command line adds what can be typed", () => {
+Deno.test("an error of a lower layer says what is wrong, and the command line adds what to do", () => {
   const cases: [DraftyError, code: number, hint: string][] = [
     [new ConfigError("x.toml", "no such file", { code: "noConfiguration" }), 3, "leave --config out"],
     [new ConfigError("x.toml", "is not a uid", { field: "cluster.id_pin" }), 3, "drafty client status"],
     [new UnknownNodeError(4, "there is no node 4"), 3, "drafty client register 4 HOST:PEER:CLIENT"],
     [new CorruptLogError(DAMAGE, "data/2", 2), 5, '"drafty recover data/2"'],
     [new DataDirectoryError("data/2", "is not there", "unfinishedRecovery"), 4, "drafty recover data/2"],
+    [new CorruptLogError(DAMAGE, "data/2", 2), 5, "start node 2 with a backup of data/2"],
+    [new DataDirectoryError("data/2", "lacks promises", "forgottenPromises"), 4, "keep all directories"],
+    [new StorageIoError(new FileSystemError("io", "sync", "data/2/log", "EIO")), 6, "check the disk"],
+    [
+      new StorageIoError(new FileSystemError("noSpace", "create", "data/2/log", "ENOSPC")),
+      6,
+      "free some space",
+    ],
+    [new IdentityError("node 2 runs elsewhere too", "runsElsewhere"), 7, "stop one of the two"],
+    [new DivergedError({ kind: "diverged", node: 2, index: 9 }), 5, "away, and keep it"],
+    [DISPUTED, 5, "keep them all"],
+    [new DivergedError({ kind: "contradicted", leader: 2, index: 9 }), 5, "keep it"],
     [new RemovedError(4, 17, "data/4"), 7, "drafty client register 4 HOST:PEER:CLIENT"],
     [new RequestError("node 2 is a member already", "alreadyMember"), 2, "drafty client move"],
     [new RefusedError("that is no 64-bit number", "notU64"), 1, "--as u64"],
@@ -30,6 +50,10 @@ Deno.test("an error of a lower layer says what is wrong, and the command line ad
     assertEquals(end.message.startsWith(`${error.message}; `), true, end.message);
     assertEquals([end.message.includes(hint), error.message.includes(hint)], [true, false], hint);
   }
+});
+
+Deno.test("where nobody knows which state is wrong, no hint gives one of them up", () => {
+  assertNotMatch(endOfError(DISPUTED).message, /empty|delete|remove|away|--rejoin|--new-cluster/);
 });
 
 Deno.test("a request that failed says to programs whether it may have changed something", () => {

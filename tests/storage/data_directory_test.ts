@@ -388,7 +388,8 @@ Deno.test("DataDirectory.open() with no room for the first segment says so and l
   disk.capacityBytes = 100;
   const error = refusal(disk);
   assertInstanceOf(error, StorageIoError);
-  assertMatch(error.message, /No space left on device: free some space, then restart the node/);
+  assertMatch(error.message, /No space left on device/);
+  assertEquals(error.problem, "noSpace");
   disk.capacityBytes = 1e6;
   assertEquals(disk.list("d"), ["lock"]);
   open(disk).storage.close();
