@@ -156,6 +156,7 @@ async function main(): Promise<void> {
   const [other] = given._;
   if (other === undefined) throw new RangeError("give the path of the other checkout");
   const works = (["put", "get"] as const).filter((work) => `${given.work ?? work}`.split(",").includes(work));
+  if (works.length === 0) throw new RangeError(`--work is ${given.work}; give put, get or put,get`);
   const loads = `${given.inflight ?? "1,64,256"}`.split(",").flatMap((inflight) =>
     works.map((work) => ({ work, inflight: Number(inflight), isConnect: given.connect === true }))
   );

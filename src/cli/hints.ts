@@ -64,7 +64,7 @@ export function hintOf(error: DraftyError): string | undefined {
       return `drafty recover ${hinted.path}`;
     case "forgottenPromises":
       return "keep all directories, and start the other nodes with their own; if those are gone for good, " +
-        `docs/operations.md says how to go on from the best one that is left, such as: drafty recover ${hinted.path}`;
+        '"drafty recover" goes on from the best one that is left (docs/operations.md)';
     case "runsElsewhere":
       return "stop one of the two, or start this one under an id of its own";
     case "diverged":

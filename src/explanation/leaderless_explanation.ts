@@ -133,7 +133,7 @@ function whyTooFew(view: ClusterView): string | undefined {
     `, for the disk of ${nodeList(empty.map(({ node }) => node))} is empty`,
     `, for the disks of ${nodeList(empty.map(({ node }) => node))} are empty`,
   );
-  if (voters.length === 1) return `the only voter may not vote${cause}`;
+  if (voters.length === 1) return `the only voter that is known here may not vote${cause}`;
   return `${quorum} of ${counted(voters.length, "voter")} have to vote, and ${only(able)} may${cause}`;
 }
 
@@ -190,7 +190,7 @@ function whatRejoiningAwaits(view: ClusterView, node: number): string {
     return "it waits for a leader that lets it begin anew";
   }
   if (others.length === 0) {
-    return "it is the only voter, and listens for nodes that remember more; its log names those that it hears";
+    return "its own files name no other voter, but there may be more: its log says whom it waits for";
   }
   const silent = others.filter((voter) => view.reportOf(voter) === undefined);
   if (silent.length === 0) return "it asks all other voters what they remember";

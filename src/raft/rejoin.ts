@@ -66,6 +66,8 @@ import type { Configuration, NodeId, PeerMessage } from "./types.ts";
 const MAX_HEARD = 16;
 /** For how many election timeouts another life of this node must be alive to prove that two run at once. */
 const ELSEWHERE_TIMEOUTS = 10;
+/** After how many election timeouts the only voter tells people of the nodes that keep it from going on. */
+const STRANGER_TIMEOUTS = 2;
 /** How often a server that must not lead waits for another leader before it asks the others once more. */
 const DEBT_TIMEOUTS = 10;
 
@@ -202,7 +204,7 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
     return tellOnce(state, role, { kind: "notRegistered", members });
   }
   const asked = toBeAsked(state, role);
-  if (asked.length === 0 && !isSurelyAlone(state, role)) return;
+  if (asked.length === 0 && !isSurelyAlone(state, role)) return maybeTellOfStrangers(state, role);
   const answered = asked.filter((node) => role.answers.has(node));
   const haveAllAnswered = answered.length >= state.rules.rejoinAnswers(asked.length + 1);
   if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered)) return;
@@ -217,12 +219,17 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
 
 /** A server that seems to be the only voter may have members by now. They speak to it within an election timeout. */
 function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
-  const by = strangersHeard(state, role);
-  if (!hasWaited(state, role)) {
-    return by.length === 0 && role.recall === "new" && state.options.isNewCluster === true;
-  }
+  if (strangersHeard(state, role).length > 0) return false;
+  return hasWaited(state, role) || (role.recall === "new" && state.options.isNewCluster === true);
+}
+
+/** Not at once: the first answer of such a node usually names the other voters. */
+function maybeTellOfStrangers(state: ServerState, role: Rejoining): void {
+  if (state.nowMs - role.beganMs < STRANGER_TIMEOUTS * state.options.electionTimeoutMs.max) return;
+  // People have been told that it waits for its learners.
+  const learners = learnersToAsk(state, role);
+  const by = strangersHeard(state, role).filter((node) => !learners.includes(node));
   if (by.length > 0) tellOnce(state, role, { kind: "notAlone", recall: role.recall, by });
-  return by.length === 0;
 }
 
 /**

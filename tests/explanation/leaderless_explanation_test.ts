@@ -202,8 +202,8 @@ Deno.test("explainCluster() does not say that the only voter asks other voters",
     configuration: voters(1),
   });
   assertEquals(explainCluster(cluster([alone])).slice(0, 2), [
-    "Nobody leads: the only voter may not vote, for the disk of node 1 is empty.",
-    "Node 1 takes no part yet, since its disk is empty; it is the only voter, and listens for nodes that remember more; its log names those that it hears.",
+    "Nobody leads: the only voter that is known here may not vote, for the disk of node 1 is empty.",
+    "Node 1 takes no part yet, since its disk is empty; its own files name no other voter, but there may be more: its log says whom it waits for.",
   ]);
 });
 

@@ -190,6 +190,7 @@ function besideLearner(...[recall, fields]: [Recall, Parameters<Forgetful["answe
   const node = new Forgetful("copied", { configuration, entries: logOf(1, 1) });
   node.receive(2, { type: "RejoinRequest", term: 0, round: 5 });
   node.wait(20 * ELECTION_MAX_MS);
+  assertEquals(node.events.map(({ kind }) => kind), ["rejoinAsks"], "its own learner is no stranger");
   assertEquals([node.asks(), node.view.role], [[2], "rejoining"]);
   node.answer(2, 1, recall, fields);
   return node;

@@ -180,6 +180,13 @@ Deno.test("a node alone that waits because it is spoken to says once who speaks"
   }
 });
 
+Deno.test("a node alone does not tell of a node that has just spoken, and may still answer", () => {
+  const node = new Forgetful("new", { voters: [1] });
+  node.receive(2, { type: "RejoinRequest", term: 4, round: 7 });
+  node.wait(ELECTION_MAX_MS);
+  assertEquals([node.view.role, node.events], ["rejoining", []]);
+});
+
 // ---------------------------------------------------------------------------------- a moved cluster
 
 /** Its log has entries 1 and 2, the first of them committed, and it was in term 2. */
