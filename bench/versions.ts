@@ -111,7 +111,7 @@ type Round = readonly [now: Cost, before: Cost];
 async function measurePair({ other, worker, tokens, loads, warmUpMs, rounds }: Plan): Promise<Round[][]> {
   await using now = new Version(HERE, worker, tokens);
   await using before = new Version(other, worker);
-  // In turns as well: V8 throws away compiled code in a process that has been idle for some seconds.
+  // In turns as well: a warm cluster that stands idle for twenty seconds is slow again.
   for (let warmedMs = 0; warmedMs < warmUpMs; warmedMs += WARM_SLICE_MS) {
     for (const load of loads) {
       for (const version of [now, before]) await version.load({ ...load, forMs: WARM_SLICE_MS });

@@ -254,7 +254,8 @@ function recordOf<T>(fields: Fields, optional: readonly string[]): RecordSchema<
       try {
         for (const { name, schema, empty } of entries) {
           field = name;
-          schema.write(writer, value[name as keyof T] ?? empty);
+          const given = value[name as keyof T];
+          schema.write(writer, given === undefined ? empty : given);
         }
       } catch (error) {
         throw inField(field, error);

@@ -190,7 +190,7 @@ export class RequestProgress {
 
   /** The next server that has not been tried since the last pause. If there is none, a pause. */
   #next(server: ServerAddress): Decision {
-    const place = this.#servers.findIndex(({ host, port }) => port === server.port && host === server.host);
+    const place = this.#servers.findIndex((known) => nameOf(known) === nameOf(server));
     for (let step = 1; step <= this.#servers.length; step++) {
       const candidate = this.#servers[(place + step) % this.#servers.length];
       if (candidate !== undefined && !this.#triedSincePause.has(nameOf(candidate))) {

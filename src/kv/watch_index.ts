@@ -30,11 +30,9 @@ const FULL = 0xffff;
 
 /** Counts the watched keys for each value of the lowest bits of their hashes. */
 export class KeyMarks {
-  /** None until the first watch: nobody watches most stores. */
-  #counts: Uint16Array | undefined;
+  readonly #counts = new Uint16Array(1 << MARK_BITS);
 
   add(hash: number): void {
-    this.#counts ??= new Uint16Array(1 << MARK_BITS);
     const at = hash & ((1 << MARK_BITS) - 1);
     const count = this.#counts[at] ?? 0;
     // A full counter stays full. It may then report a key that nobody watches, but never misses one.
@@ -42,14 +40,13 @@ export class KeyMarks {
   }
 
   remove(hash: number): void {
-    if (this.#counts === undefined) return;
     const at = hash & ((1 << MARK_BITS) - 1);
     const count = this.#counts[at] ?? 0;
     if (count < FULL) this.#counts[at] = count - 1;
   }
 
   has(hash: number): boolean {
-    return this.#counts !== undefined && this.#counts[hash & ((1 << MARK_BITS) - 1)] !== 0;
+    return this.#counts[hash & ((1 << MARK_BITS) - 1)] !== 0;
   }
 }
 

@@ -38,7 +38,7 @@ export class Configurations {
   }
 
   get newest(): Configuration {
-    const newest = this.#all[this.#all.length - 1];
+    const newest = this.#all.at(-1);
     if (newest === undefined) throw new Error("there is always a configuration");
     return newest;
   }

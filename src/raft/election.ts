@@ -12,7 +12,7 @@ import type {
 } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
 import { isRemoved, maybeTellRemoved, noteRemoved } from "./departures.ts";
-import { maybeAskAnew } from "./rejoin.ts";
+import { maybeAskAnew } from "./moved_cluster.ts";
 import type { ServerState } from "./state.ts";
 import type { Candidate, PreCandidate } from "./role.ts";
 import { failTransfers } from "./transfer.ts";

@@ -13,6 +13,7 @@
  */
 import { isNewer, votersOf } from "./configurations.ts";
 import {
+  becomeRejoining,
   configurationsInPlay,
   hasWaited,
   haveAnswered,
@@ -28,6 +29,8 @@ import type { LogPosition } from "./types.ts";
 
 /** For how many election timeouts the server waits for nodes that have spoken and are no members as far as it knows. */
 const HEARD_TIMEOUTS = 10;
+/** How often a server that must not lead waits for another leader before it asks the others once more. */
+const DEBT_TIMEOUTS = 10;
 
 /** Goes on with copied files. All voters have answered, and they cannot elect a leader unless such servers go on. */
 export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
@@ -53,6 +56,16 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   // lacks.
   state.life = Math.max(state.life, ...answers.map(({ life }) => life));
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
+}
+
+/**
+ * The server owes entries that it lacks, and no server that has them comes to lead. Those servers may be gone by now,
+ * and what this one was told of them may be out of date. So it asks once more. That also tells people whom it waits
+ * for.
+ */
+export function maybeAskAnew(state: ServerState): void {
+  if (!state.isInDebt || ++state.waitsInDebt < DEBT_TIMEOUTS) return;
+  becomeRejoining(state, "copied", "its files are older than those of others, and nobody who has more leads");
 }
 
 /** Whether the nodes have answered that are no voters in these files, and may have become voters since. */

@@ -68,8 +68,6 @@ const MAX_HEARD = 16;
 const ELSEWHERE_TIMEOUTS = 10;
 /** After how many election timeouts the only voter tells people of the nodes that keep it from going on. */
 const STRANGER_TIMEOUTS = 2;
-/** How often a server that must not lead waits for another leader before it asks the others once more. */
-const DEBT_TIMEOUTS = 10;
 
 /** Why a server that starts with such a disk has to ask. */
 export const REJOIN_REASONS = {
@@ -265,16 +263,6 @@ function maybeGiveUp(state: ServerState, role: Rejoining, asked: readonly NodeId
   if (state.nowMs - role.hopelessSinceMs < state.options.electionTimeoutMs.max) return;
   const without = asked.filter((node) => !remembers(state, role, node));
   tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
-}
-
-/**
- * The server owes entries that it lacks, and no server that has them comes to lead. Those servers may be gone by now,
- * and what this one was told of them may be out of date. So it asks once more. That also tells people whom it waits
- * for.
- */
-export function maybeAskAnew(state: ServerState): void {
-  if (!state.isInDebt || ++state.waitsInDebt < DEBT_TIMEOUTS) return;
-  becomeRejoining(state, "copied", "its files are older than those of others, and nobody who has more leads");
 }
 
 /** Goes on in a new life, under the leader that has noted it in the log. */

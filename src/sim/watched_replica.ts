@@ -4,13 +4,7 @@
  *
  * @module
  */
-import {
-  ByteArena,
-  type ClientResponse,
-  type Entry,
-  type PeerMessage,
-  singlesOf,
-} from "../../packraft/mod.ts";
+import { type ClientResponse, type Entry, type PeerMessage, singlesOf } from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
 import type { NodeId, RaftView, Speaker } from "../raft/mod.ts";
@@ -174,30 +168,27 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   }
 }
 
-/** The bytes of requests that wait for their answers. */
-const KEPT = new ByteArena();
-
 /** A request with its own bytes, because the buffer that it came in is used again. */
 function ownRequest(request: ReplicaRequest): ReplicaRequest {
   switch (request.type) {
     case "PutRequest": {
       const { clientId, key, value } = request;
-      return { ...request, clientId: KEPT.copy(clientId), key: KEPT.copy(key), value: KEPT.copy(value) };
+      return { ...request, clientId: clientId.slice(), key: key.slice(), value: value.slice() };
     }
     case "SubmitRequest":
-      return { ...request, clientId: KEPT.copy(request.clientId), command: KEPT.copy(request.command) };
+      return { ...request, clientId: request.clientId.slice(), command: request.command.slice() };
     case "QueryRequest":
-      return { ...request, question: KEPT.copy(request.question) };
+      return { ...request, question: request.question.slice() };
     case "DeleteRequest":
-      return { ...request, clientId: KEPT.copy(request.clientId), key: KEPT.copy(request.key) };
+      return { ...request, clientId: request.clientId.slice(), key: request.key.slice() };
     case "PutManyRequest":
       return {
         ...request,
-        clientId: KEPT.copy(request.clientId),
-        pairs: request.pairs.map(({ key, value }) => ({ key: KEPT.copy(key), value: KEPT.copy(value) })),
+        clientId: request.clientId.slice(),
+        pairs: request.pairs.map(({ key, value }) => ({ key: key.slice(), value: value.slice() })),
       };
     case "GetRequest":
-      return { ...request, key: KEPT.copy(request.key) };
+      return { ...request, key: request.key.slice() };
     default:
       return request;
   }

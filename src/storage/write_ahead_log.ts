@@ -25,7 +25,7 @@ import { UnfinishedFile } from "./unfinished_file.ts";
 
 /** A buffer that one huge batch made larger than this is given back afterwards. */
 const KEPT_BUFFER_BYTES = 4 * 1024 * 1024;
-const FIRST_BUFFER_BYTES = 4 * 1024;
+const FIRST_BUFFER_BYTES = 64 * 1024;
 
 /** Where the log lives, and by which rules. */
 export interface LogSettings {

@@ -401,7 +401,7 @@ Deno.test("a crash at any step of leaving damage behind finds the damage again, 
   );
 });
 
-Deno.test("CorruptLogError says where, what is lost, and what helps, in one line", () => {
+Deno.test("CorruptLogError says where and what is lost, in one line", () => {
   const { disk } = make(30, 0);
   disk.flipBit(`d/${segmentName(3)}`, 700, 0);
   const { damage } = open(disk, OPTIONS).storage.report;
