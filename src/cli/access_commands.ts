@@ -39,7 +39,7 @@ Programs have their token in DRAFTY_TOKEN, or in a file that DRAFTY_TOKEN_FILE o
 
 Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 3 configuration.`,
     examples: [
-      "drafty token add operator --role admin > operator.token",
+      "drafty token add operator --role admin > operator.token && chmod 600 operator.token",
       "drafty token add shop --role write --prefix shop/",
       `drafty token add report --role read --space default --prefix '["orders"]'`,
       "drafty token list",
