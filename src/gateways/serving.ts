@@ -66,15 +66,12 @@ export async function startNode(options: ServingOptions): Promise<RunningNode> {
 /** The options of a node that knows who may do what. */
 type OptionsWithAccess = ServingOptions & { readonly access: AccessPolicy };
 
-async function startWithDoors(
-  options: OptionsWithAccess,
-  tell: (sentence: string) => void,
-): Promise<RunningNode> {
+async function startWithDoors(options: OptionsWithAccess, tell: Log): Promise<RunningNode> {
   const node = await startBareNode(options);
   const httpPort = httpPortOf(options, node.address);
   if (httpPort === undefined) return node;
   try {
-    const door = await openDoor(node, httpPort, options);
+    const door = await openDoor(node, httpPort, options, tell);
     const url = `${schemeOf(node, options)}://${nameOf({ host: node.address.host, port: httpPort })}`;
     const whom = options.access.isOpen
       ? options.config.isInsecure ? "everybody" : "this machine only, as there are no tokens"
@@ -106,11 +103,17 @@ interface Door {
   close(): Promise<void>;
 }
 
-async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAccess): Promise<Door> {
+async function openDoor(
+  node: BareNode,
+  httpPort: number,
+  options: OptionsWithAccess,
+  tell: Log,
+): Promise<Door> {
   const { host, clientPort } = node.address;
   const platform = platformBeside(node, platformOf(options));
   const callers = new Callers(options.access, options.config.isInsecure);
   const metrics = new DatabaseMetrics();
+  const trouble = new TroubleLog(tell, () => performance.now());
   const databases = hasDatabases(options)
     ? new KvConnectGateway({
       callers,
@@ -120,6 +123,7 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
       limits: options.config.limits,
       clock: systemClock,
       metrics,
+      onOverload: (why) => trouble.say("overloaded", `http port: answers 503: ${why}`),
     })
     : undefined;
   const page = pageOf(
@@ -139,10 +143,6 @@ async function openDoor(node: BareNode, httpPort: number, options: OptionsWithAc
   });
   try {
     const { limits } = options.config;
-    const trouble = new TroubleLog(
-      (line) => options.log?.(`node ${options.node} ${line}`),
-      () => performance.now(),
-    );
     const certificate = schemeOf(node, options) === "https" ? node.certificate : undefined;
     const door = listener = new HttpListener(front, {
       hostname: host,

@@ -35,6 +35,8 @@ export interface KvConnectOptions extends VisitorsOptions {
   readonly shares: Pick<MemoryShares, "httpRequestBytes" | "httpAnswerBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
+  /** Hears of each request for which there was no room. Deno's client tells nobody: it asks again, for ever. */
+  readonly onOverload?: (why: string) => void;
 }
 
 export class KvConnectGateway implements Databases {
@@ -73,7 +75,8 @@ export class KvConnectGateway implements Databases {
     try {
       response = await this.#answer(request, exchange);
     } catch (error) {
-      const { status, message, headers } = refusalOf(error);
+      const { code, status, message, headers } = refusalOf(error);
+      if (code === "overloaded") this.#options.onOverload?.(message);
       response = new Response(message, { status, headers });
     }
     this.#options.metrics?.note(performance.now() - beganMs, response.status);
