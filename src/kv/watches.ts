@@ -10,10 +10,14 @@ import { type Change, ChangeLog, DROPPED } from "./change_log.ts";
 import { keyHash } from "./key_index.ts";
 import { NewsWriter } from "./news_writer.ts";
 import { keyIn } from "./pair_records.ts";
-import { KeyMarks, type WatchedRange, type Watcher, WatchIndex } from "./watch_index.ts";
+import type { KeyRange, RangeNode } from "./range_tree.ts";
+import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
 
 /** How many changes that do not concern a watcher are skipped in one step. */
 const MAX_PASSED = 2_000;
+/** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
+const KEY_BYTES = 192;
+const RANGE_BYTES = 384;
 
 /** Receives the changes of one space. */
 export class SpaceChanges {
@@ -100,7 +104,7 @@ export class Watches {
     const watcher = new StoreWatcher(this, watch, hashes, changed);
     const index = this.#indexes.get(watch.space) ?? this.#addIndex(watch.space);
     for (const hash of hashes) index.addKey(watcher, hash);
-    for (const range of watcher.ranges) index.addRange(watcher, range);
+    watcher.ranges = rangesOf(watch).map((range) => index.ranges.add(range, watcher));
     this.#watchers.add(watcher);
     return watcher;
   }
@@ -110,7 +114,7 @@ export class Watches {
     const index = this.#indexes.get(space);
     if (index === undefined || !this.#watchers.delete(watcher)) return;
     for (const hash of watcher.hashes) index.removeKey(watcher, hash);
-    for (const range of watcher.ranges) index.removeRange(watcher, range);
+    for (const range of watcher.ranges) index.ranges.remove(range);
     if (!index.isEmpty) return;
     this.#indexes.delete(space);
     this.#generation++;
@@ -124,12 +128,18 @@ export class Watches {
   }
 }
 
-const ALL: WatchedRange = { from: new Uint8Array(), before: new Uint8Array() };
+const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
+
+/** A watch that names nothing is for all keys. */
+function rangesOf({ keys, ranges }: Watch): readonly KeyRange[] {
+  return keys.length + ranges.length === 0 ? [ALL] : ranges.filter(isRange);
+}
 
 class StoreWatcher implements Watcher, Subscription {
   readonly watch: Watch;
   readonly hashes: readonly number[];
-  readonly ranges: readonly WatchedRange[];
+  /** Its ranges, as they stand in the index. */
+  ranges: readonly RangeNode<Watcher>[] = [];
   readonly #watches: Watches;
   readonly #changed: () => void;
   readonly #space: Uint8Array;
@@ -141,11 +151,10 @@ class StoreWatcher implements Watcher, Subscription {
   #isOver = false;
 
   constructor(watches: Watches, watch: Watch, hashes: readonly number[], changed: () => void) {
-    const { keys, ranges, afterVersion } = watch;
+    const { afterVersion } = watch;
     this.#watches = watches;
     this.watch = watch;
     this.hashes = hashes;
-    this.ranges = keys.length + ranges.length === 0 ? [ALL] : ranges.filter(isRange);
     this.#changed = changed;
     this.#space = encoder.encode(watch.space);
     this.#afterVersion = afterVersion;
@@ -158,6 +167,10 @@ class StoreWatcher implements Watcher, Subscription {
 
   get isOver(): boolean {
     return this.#isOver;
+  }
+
+  get sizeBytes(): number {
+    return KEY_BYTES * this.watch.keys.length + RANGE_BYTES * this.watch.ranges.length;
   }
 
   touched(place: number): void {
@@ -227,7 +240,7 @@ class StoreWatcher implements Watcher, Subscription {
   }
 }
 
-function isRange({ from, before }: WatchedRange): boolean {
+function isRange({ from, before }: KeyRange): boolean {
   return before.length === 0 || compareBytes(from, before) < 0;
 }
 

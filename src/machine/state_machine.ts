@@ -141,6 +141,11 @@ export interface Subscription {
   next(): Uint8Array | undefined;
   /** Whether there will be no more, once `next` has given nothing. */
   readonly isOver?: boolean;
+  /**
+   * About how much memory it takes, if that can be much more than the bytes of its question. The node reads it once, and
+   * refuses subscriptions when they take too much together. So what a subscription holds should not grow.
+   */
+  readonly sizeBytes?: number;
   /** Nobody wants to know any more. */
   end(): void;
 }

@@ -49,7 +49,7 @@ const REQUEST_OVERHEAD_BYTES = 256;
  */
 const ANSWER_BYTES = MEMORY_PER_BYTE * 4 * 1024;
 
-/** About how much memory a subscription takes besides the keys that it names. */
+/** About how much memory a subscription takes besides its request, and besides what its machine counts. */
 const SUBSCRIPTION_BYTES = 1024;
 /** The part of the memory for requests that subscriptions can take. The rest is always there for requests. */
 const SUBSCRIBED_PART = 1 / 2;
@@ -201,7 +201,8 @@ export class ClientListener {
   /** Sends news to the client of a request from now on. */
   tell(asker: ClientAsker, news: NewsStream): void {
     const { client, transactionId } = asker;
-    const bytes = asker.bytes + SUBSCRIPTION_BYTES;
+    const ownBytes = SUBSCRIPTION_BYTES + news.sizeBytes;
+    const bytes = asker.bytes + ownBytes;
     const problem = this.#whyNoMore(client.subscriptionCount, bytes);
     if (problem !== undefined) {
       news.end();
@@ -209,7 +210,7 @@ export class ClientListener {
     }
     asker.isAnswered = true;
     this.#subscribedBytes += bytes;
-    this.#pending.change(SUBSCRIPTION_BYTES); // the bytes of its request stay, too
+    this.#pending.change(ownBytes); // the bytes of its request stay, too
     client.tell(transactionId, news, () => this.#writeSoon(client), () => {
       this.#subscribedBytes -= bytes;
       this.#pending.change(-bytes);
@@ -383,7 +384,7 @@ function bytesOf(request: ClientRequest): number {
     return REQUEST_OVERHEAD_BYTES * request.pairs.length + pairBytesOf(request);
   }
   if (request.type === "SubmitRequest") return REQUEST_OVERHEAD_BYTES + request.command.length;
-  if (request.type === "QueryRequest") return REQUEST_OVERHEAD_BYTES + request.question.length;
+  if ("question" in request) return REQUEST_OVERHEAD_BYTES + request.question.length;
   const keyBytes = "key" in request ? request.key.length : 0;
   const valueBytes = "value" in request ? request.value.length : 0;
   return REQUEST_OVERHEAD_BYTES + keyBytes + valueBytes;

@@ -45,6 +45,11 @@ export class NewsStream {
     this.#subscription = state.machine.subscribe(question, () => this.#changed());
   }
 
+  /** About how much memory the machine holds for it, besides its question. */
+  get sizeBytes(): number {
+    return this.#subscription.sizeBytes ?? 0;
+  }
+
   /** Whether there is something to take. */
   get hasNews(): boolean {
     return this.#isNew || this.#hasNews;

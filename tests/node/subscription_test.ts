@@ -10,15 +10,19 @@ import {
   NEWS,
   PacketReader,
   STORE_QUESTIONS,
+  type Watch,
 } from "../../packraft/mod.ts";
+import { LEAST_MEMORY_BYTES } from "../../src/config/limits.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { digestOf, ReplicatedState } from "../../src/machine/mod.ts";
+import { memorySharesOf } from "../../src/node/mod.ts";
 import { Subscriptions } from "../../src/node/subscriptions.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import { NewsStream } from "../../src/replica/news_stream.ts";
-import { HOST, testOnLoopback, until } from "./loopback.ts";
+import { questionOf } from "../kv/store_commands.ts";
+import { HOST, testOnLoopback, until, writeAll } from "./loopback.ts";
 
 const decoder = new TextDecoder();
 
@@ -146,8 +150,15 @@ class Client implements Disposable {
     void this.#read();
   }
 
+  send(transactionId: string, message: ClientRequest): Promise<void> {
+    return writeAll(
+      this.#connection,
+      encodePacket({ family: "request", envelope: { transactionId }, message }),
+    );
+  }
+
   async ask(transactionId: string, message: ClientRequest): Promise<ClientResponse> {
-    await this.#connection.write(encodePacket({ family: "request", envelope: { transactionId }, message }));
+    await this.send(transactionId, message);
     await until(() => this.#find(transactionId) !== undefined, `an answer to ${message.type}`);
     return this.#find(transactionId) as ClientResponse;
   }
@@ -187,57 +198,90 @@ class Client implements Disposable {
   }
 }
 
+/** A cluster of one. `settings` are further tables of its configuration. */
+async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly port: number }> {
+  const [peerPort, port = 0] = freePorts(HOST, 2);
+  const directory = Deno.makeTempDirSync({ prefix: "drafty-subscription-" });
+  const text = `[cluster]\nid = "t"\n${settings}` +
+    `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
+  const node = await startNode({
+    config: parseClusterConfig(text, "the test"),
+    node: 1,
+    dataDirectory: `${directory}/1`,
+    isNewCluster: true,
+    log: () => {},
+  });
+  return {
+    port,
+    async [Symbol.asyncDispose]() {
+      await node.stop();
+      Deno.removeSync(directory, { recursive: true });
+    },
+  };
+}
+
 testOnLoopback(
   "a node tells its clients what happens, until they have heard enough or say no more",
   async () => {
-    const [peerPort, clientPort] = freePorts(HOST, 2);
-    const directory = Deno.makeTempDirSync({ prefix: "drafty-subscription-" });
-    const text =
-      `[cluster]\nid = "t"\n[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
-    const node = await startNode({
-      config: parseClusterConfig(text, "the test"),
-      node: 1,
-      dataDirectory: `${directory}/1`,
-      isNewCluster: true,
-      log: () => {},
+    await using node = await startedNode();
+    using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
+    const question = Uint8Array.of(0, STORE_QUESTIONS.watch.number, 0, 0, 0, 0);
+    await client.ask("watch", { type: "SubscribeRequest", question });
+    await client.ask("second", { type: "SubscribeRequest", question });
+    const put = (sequence: number): ClientRequest => ({
+      type: "PutRequest",
+      clientId: new Uint8Array(16),
+      sequence,
+      answeredUpTo: 0,
+      key: new TextEncoder().encode(`k${sequence}`),
+      value: new Uint8Array(),
     });
-    try {
-      using client = new Client(await Deno.connect({ hostname: HOST, port: clientPort ?? 0 }));
-      const question = Uint8Array.of(0, STORE_QUESTIONS.watch.number, 0, 0, 0, 0);
-      await client.ask("watch", { type: "SubscribeRequest", question });
-      await client.ask("second", { type: "SubscribeRequest", question });
-      const put = (sequence: number): ClientRequest => ({
-        type: "PutRequest",
-        clientId: new Uint8Array(16),
-        sequence,
-        answeredUpTo: 0,
-        key: new TextEncoder().encode(`k${sequence}`),
-        value: new Uint8Array(),
-      });
-      const written = await client.ask("put", put(1));
-      await until(() => client.newsOf("watch").some(({ news }) => news.length > 0), "news");
-      const last = client.newsOf("watch").at(-1);
-      assertEquals(last?.news.flatMap(keysIn), ["k1"]);
-      assertEquals(last?.toldUpTo, written.type === "PutResponse" ? written.index : 0);
+    const written = await client.ask("put", put(1));
+    await until(() => client.newsOf("watch").some(({ news }) => news.length > 0), "news");
+    const last = client.newsOf("watch").at(-1);
+    assertEquals(last?.news.flatMap(keysIn), ["k1"]);
+    assertEquals(last?.toldUpTo, written.type === "PutResponse" ? written.index : 0);
 
-      await client.ask("enough", { type: "UnsubscribeRequest", subscription: "watch" });
-      assertEquals(client.newsOf("watch").at(-1)?.isOver, true);
-      const toldBefore = client.newsOf("watch").length;
-      await client.ask("put again", put(2));
-      await until(
-        () => client.newsOf("second").at(-1)?.news.flatMap(keysIn).join() === "k2",
-        "the other's news",
-      );
-      assertEquals(client.newsOf("watch").length, toldBefore);
-      const refused = await client.ask("bad", { type: "SubscribeRequest", question: Uint8Array.of(9) });
-      assertEquals(refused.type === "ErrorResponse" && refused.code, "badRequest");
+    await client.ask("enough", { type: "UnsubscribeRequest", subscription: "watch" });
+    assertEquals(client.newsOf("watch").at(-1)?.isOver, true);
+    const toldBefore = client.newsOf("watch").length;
+    await client.ask("put again", put(2));
+    await until(
+      () => client.newsOf("second").at(-1)?.news.flatMap(keysIn).join() === "k2",
+      "the other's news",
+    );
+    assertEquals(client.newsOf("watch").length, toldBefore);
+    const refused = await client.ask("bad", { type: "SubscribeRequest", question: Uint8Array.of(9) });
+    assertEquals(refused.type === "ErrorResponse" && refused.code, "badRequest");
 
-      await client.closeWrite();
-      await until(() => client.isEnded, "the end of the connection");
-      assertEquals(client.newsOf("second").at(-1)?.isOver, true);
-    } finally {
-      await node.stop();
-      Deno.removeSync(directory, { recursive: true });
-    }
+    await client.closeWrite();
+    await until(() => client.isEnded, "the end of the connection");
+    assertEquals(client.newsOf("second").at(-1)?.isOver, true);
   },
 );
+
+const LONG_KEY_BYTES = 600;
+const hundredKeys = (keyBytes: number) =>
+  Array.from({ length: 100 }, (_, at) => new Uint8Array(keyBytes).fill(at));
+
+/** Watches that take much memory, and how many bytes each takes at the least. */
+const DEAR_WATCHES: readonly (readonly [string, Partial<Watch>, number])[] = [
+  ["long keys", { keys: hundredKeys(LONG_KEY_BYTES) }, 100 * LONG_KEY_BYTES],
+  ["many keys", { keys: hundredKeys(1) }, 18_000],
+  ["many ranges", { ranges: hundredKeys(1).map((from) => ({ from, before: new Uint8Array() })) }, 36_000],
+];
+
+for (const [what, watch, leastBytes] of DEAR_WATCHES) {
+  testOnLoopback(`a node counts watches of ${what} as memory, and has room again when one ends`, async () => {
+    await using node = await startedNode(`[limits]\nmemory_bytes = ${LEAST_MEMORY_BYTES}\n`);
+    using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
+    const question = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion: 0, ...watch });
+    const mostCount = Math.ceil(memorySharesOf(LEAST_MEMORY_BYTES, 0).requestBytes / 2 / leastBytes);
+    for (let at = 0; at < mostCount; at++) await client.send(`${at}`, { type: "SubscribeRequest", question });
+    const refused = await client.ask("too much", { type: "SubscribeRequest", question });
+    assert(refused.type === "ErrorResponse" && refused.message.includes("limits.memory_bytes"));
+    await client.ask("end", { type: "UnsubscribeRequest", subscription: "0" });
+    const taken = await client.ask("again", { type: "SubscribeRequest", question });
+    assertEquals(taken.type, "SubscribeResponse");
+  });
+}
