@@ -1,7 +1,11 @@
 /** Deno's client repeats a request after a 503 in silence. So only the node can tell people that it has no room. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { runtimePlatform } from "../../src/client/mod.ts";
+import { LEAST_MEMORY_BYTES } from "../../src/config/limits.ts";
 import type { LogDetails } from "../../src/console/mod.ts";
-import { testOnLoopback } from "../node/loopback.ts";
+import { ClusterStore } from "../../src/gateways/kv_connect/cluster_store.ts";
+import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+import { HOST, testOnLoopback } from "../node/loopback.ts";
 import { HttpCluster } from "./http_node.ts";
 
 /** Bodies of this length fill the share of any machine long before all have begun. */
@@ -38,3 +42,24 @@ testOnLoopback("a node that has no room for requests over HTTP warns, and names 
   assertMatch(first?.line ?? "", /^node 1 http port: answers 503: too much .* \(limits\.memory_bytes\)/);
   assertEquals(first?.level, "warn");
 });
+
+testOnLoopback(
+  "a watch for which the node has no memory is refused as overload, so that Deno asks again",
+  async () => {
+    await using cluster = new HttpCluster(1, `[limits]\nmemory_bytes = ${LEAST_MEMORY_BYTES}`);
+    await cluster.start(1);
+    const store = new ClusterStore({ host: HOST, port: cluster.servers[0]?.port ?? 0 }, runtimePlatform());
+    const keys = Array.from({ length: 10 }, (_, at) => new Uint8Array(2_000).fill(at));
+    const over = new AbortController();
+    const watchMany = async () => {
+      for (let count = 0; count < 1_000; count++) await store.watch("default", keys, over.signal).next();
+    };
+    try {
+      const { code } = await assertRejects(watchMany, Refusal, "limits.memory_bytes");
+      assertEquals(code, "overloaded");
+    } finally {
+      over.abort();
+      store.close();
+    }
+  },
+);

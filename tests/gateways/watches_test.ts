@@ -49,6 +49,18 @@ Deno.test("the first frame comes at once, then one for each change that can be s
   assertEquals(door.store.watchCount, 0);
 });
 
+Deno.test("a watch keeps its keys, and not the request around them, which may be long", async () => {
+  const door = new Door();
+  const keptBytes: number[] = [];
+  const watchInStore = door.store.watch.bind(door.store);
+  door.store.watch = (space, keys, signal) => {
+    keptBytes.push(...keys.map(({ buffer }) => buffer.byteLength));
+    return watchInStore(space, keys, signal);
+  };
+  await (await watching(door)).cancel();
+  assertEquals(keptBytes, [3]);
+});
+
 Deno.test("who is slow gets the newest, and costs one frame", async () => {
   const door = new Door();
   const watch = await watching(door);

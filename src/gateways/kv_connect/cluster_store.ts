@@ -12,6 +12,7 @@ import {
   type ClientPlatform,
   DraftyClient,
   ForbiddenError,
+  NotNowError,
   RequestError,
   type ServerAddress,
   UnauthenticatedError,
@@ -90,7 +91,8 @@ export class ClusterStore implements ConnectStore {
         yield;
       }
     } catch (error) {
-      throw accessRefusalOf(error) ?? error;
+      // That is the node's word for too many subscriptions.
+      throw error instanceof NotNowError ? new Refusal("overloaded", error.message) : failureOf(error);
     } finally {
       connection.count--;
     }
@@ -134,15 +136,15 @@ async function told<Answer>(call: Promise<Answer>): Promise<Answer> {
   try {
     return await call;
   } catch (error) {
-    if (!(error instanceof ClientError)) throw error;
-    const refusal = accessRefusalOf(error);
-    if (refusal !== undefined) throw refusal;
-    if (error.mayHaveTakenEffect) throw new UnknownOutcomeError(error.message);
-    throw error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
+    throw failureOf(error);
   }
 }
 
-function accessRefusalOf(error: unknown): Refusal | undefined {
+/** An error of the client, as the gateway knows failures. */
+function failureOf(error: unknown): unknown {
+  if (!(error instanceof ClientError)) return error;
   if (error instanceof UnauthenticatedError) return new Refusal("unauthenticated", error.message);
-  return error instanceof ForbiddenError ? new Refusal("forbidden", error.message) : undefined;
+  if (error instanceof ForbiddenError) return new Refusal("forbidden", error.message);
+  if (error.mayHaveTakenEffect) return new UnknownOutcomeError(error.message);
+  return error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
 }

@@ -51,7 +51,8 @@ export class Watches {
     request: Uint8Array,
     line: ClientLine,
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
-    const keys = checkWatch(decoded(WatchSchema, request)).keys.map(({ key }) => key);
+    // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
+    const keys = checkWatch(decoded(WatchSchema, request)).keys.map(({ key }) => key.slice());
     if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
       throw new Refusal("overloaded", "this node takes no more watches at the moment");
     }
