@@ -3,16 +3,18 @@
  *
  * @module
  */
-import { MAX_ANSWER_BYTES, MAX_PAGE_BYTES, MAX_RESULT_BYTES } from "../../packraft/mod.ts";
-import { digestOf, type EntryPlace, shownKind, type StateMachine } from "../machine/mod.ts";
+import {
+  MAX_ANSWER_BYTES,
+  MAX_MACHINE_NAME_BYTES,
+  MAX_PAGE_BYTES,
+  MAX_QUESTION_BYTES,
+  MAX_RESULT_BYTES,
+} from "../../packraft/mod.ts";
+import { digestOf, shownKind, type Subscription } from "../machine/mod.ts";
+import type { MachineHost } from "./machine_host.ts";
+import { changesCommand, ignoresOffset, keepsCommand } from "./memory_rules.ts";
 import { inAnotherWorld } from "./other_world.ts";
-
-export interface Trial {
-  readonly make: () => StateMachine;
-  readonly questions: readonly Uint8Array[];
-  readonly watched: readonly Uint8Array[];
-  readonly commands: readonly Uint8Array[];
-}
+import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./trial.ts";
 
 export interface MachineRule {
   /** What it is that must hold. */
@@ -20,13 +22,17 @@ export interface MachineRule {
   readonly problemOf: (trial: Trial) => string | undefined;
 }
 
-/** A command that is overwritten as soon as it was applied, as the log's memory may be. */
-const OVERWRITTEN = 0xa5;
-
 /** In the best order for mending them. */
 export const MACHINE_RULES: readonly MachineRule[] = [
+  { rule: `name is a text of 1 to ${MAX_MACHINE_NAME_BYTES} B`, problemOf: wrongName },
+  {
+    rule: "commands, questions and pages are read from their byteOffset, and only to their length",
+    problemOf: ignoresOffset,
+  },
   { rule: "no bytes make apply() throw, and no time passTime()", problemOf: whatApplyThrows },
   { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult },
+  { rule: "pages have 1 B to 2 MiB, and answers at most 1 MiB, each in a Uint8Array", problemOf: wrongPiece },
+  { rule: "the bytes of a command are not changed", problemOf: changesCommand },
   {
     rule: "the same commands make the same state and have the same results, at any time and with any luck",
     problemOf: dependsOnWorld,
@@ -35,7 +41,6 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "the bytes of a command are read while it is applied, and not kept", problemOf: keepsCommand },
   { rule: "digest is equal where states are equal, and different where they differ", problemOf: wrongDigest },
   { rule: "sizeBytes is about what capture() gives", problemOf: wrongSize },
-  { rule: "pages have 1 B to 2 MiB, and answers at most 1 MiB", problemOf: wrongLength },
   {
     rule: "capture() gives the state at the moment at which its first page was taken",
     problemOf: movingCapture,
@@ -44,24 +49,34 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "restore() without pages brings back the beginning", problemOf: badBeginning },
   { rule: "query() answers from the moment at which its first answer was taken", problemOf: movingAnswers },
   { rule: "prepare() changes nothing, whatever the commands", problemOf: changingPreparation },
+  { rule: "levelOf() gives a whole number from 0, or Infinity, for any bytes", problemOf: noLevel },
   {
     rule: "levelOf() goes by the bytes alone, and a command that it does not know changes nothing",
     problemOf: wrongLevel,
   },
   { rule: "query() changes nothing, whatever the question", problemOf: changingQuestion },
+  { rule: "subscribe() changes nothing, whatever the question", problemOf: changingSubscription },
   {
-    rule: "subscribe() tells all that happens, once, and says when there is something",
+    rule: "subscribe() tells all that happens, once, in Uint8Arrays, and says when there is something",
     problemOf: badSubscription,
   },
 ];
 
 // ------------------------------------------------------------------------------------------- the rules
 
+function wrongName({ make }: Trial): string | undefined {
+  const { name } = make().machine;
+  if (typeof name !== "string") return `it was ${shownKind(name)}`;
+  if (!name.isWellFormed()) return "it had half of a surrogate pair, which UTF-8 cannot hold";
+  const { length } = new TextEncoder().encode(name);
+  return length >= 1 && length <= MAX_MACHINE_NAME_BYTES ? undefined : `it had ${length} B`;
+}
+
 function whatApplyThrows({ make, commands }: Trial): string | undefined {
-  const machine = make();
-  for (const [at, command] of commands.entries()) {
+  const host = make();
+  for (const command of commands) {
     try {
-      applyAll(machine, [command], at);
+      host.apply(command);
     } catch (error) {
       return `${shown(command)}, or the time that passed before it, made it throw: ${error}`;
     }
@@ -69,63 +84,64 @@ function whatApplyThrows({ make, commands }: Trial): string | undefined {
 }
 
 function wrongResult({ make, commands }: Trial): string | undefined {
-  for (const [at, result] of applyAll(make(), commands).entries()) {
+  for (const [at, result] of make().applyAll(commands).entries()) {
     if (!(result instanceof Uint8Array)) return `for ${shown(commands[at])} it gave ${shownKind(result)}`;
-    if (result.length > MAX_RESULT_BYTES) return `the result of ${shown(commands[at])} is longer`;
+    if (result.length > MAX_RESULT_BYTES) {
+      return `the result of ${shown(commands[at])} had ${result.length} B`;
+    }
+  }
+}
+
+function wrongPiece({ make, commands, questions }: Trial): string | undefined {
+  const host = make();
+  host.applyAll(commands);
+  for (const page of host.machine.capture()) {
+    if (!(page instanceof Uint8Array)) return `capture() gave ${shownKind(page)} as a page`;
+    if (page.length < 1 || page.length > MAX_PAGE_BYTES) return `there was a page of ${page.length} B`;
+  }
+  for (const answer of questions.flatMap((question) => [...host.query(question)])) {
+    if (!(answer instanceof Uint8Array)) return `query() gave ${shownKind(answer)} as an answer`;
+    if (answer.length > MAX_ANSWER_BYTES) return `there was an answer of ${answer.length} B`;
   }
 }
 
 function dependsOnWorld(trial: Trial): string | undefined {
   const live = () => {
-    const machine = trial.make();
-    const results = applyAll(machine, trial.commands).map(digestOf);
-    return { results, state: stateOf(machine, trial) };
+    const host = trial.make();
+    const results = host.applyAll(trial.commands).map(digestOf);
+    return { results, state: stateOf(host, trial) };
   };
   const [first, second] = [live(), inAnotherWorld(live)];
   const at = first.results.findIndex((result, place) => result !== second.results[place]);
-  if (at >= 0) return `the result of ${shown(trial.commands[at])} was another one the second time`;
-  return differenceOf(first.state, second.state, "the second time");
+  if (at >= 0) return `the result of ${shown(trial.commands[at])} was different in a second run`;
+  return differenceOf(first.state, second.state, "in a second run");
 }
 
 function changedResult({ make, commands }: Trial): string | undefined {
-  const machine = make();
+  const host = make();
   const kept: { readonly result: Uint8Array; readonly digest: number }[] = [];
-  for (const [at, command] of commands.entries()) {
-    for (const result of applyAll(machine, [command], at)) kept.push({ result, digest: digestOf(result) });
+  for (const command of commands) {
+    const result = host.apply(command);
+    kept.push({ result, digest: digestOf(result) });
   }
   const changed = kept.findIndex(({ result, digest }) => digestOf(result) !== digest);
   return changed < 0
     ? undefined
-    : `the result of ${shown(commands[changed])} changed when others were applied`;
-}
-
-function keepsCommand(trial: Trial): string | undefined {
-  const [machine, other] = [trial.make(), trial.make()];
-  for (const [at, command] of trial.commands.entries()) {
-    const lent = command.slice();
-    applyAll(machine, [lent], at);
-    lent.fill(OVERWRITTEN);
-  }
-  applyAll(other, trial.commands);
-  return differenceOf(
-    stateOf(other, trial),
-    stateOf(machine, trial),
-    "when commands were overwritten afterwards",
-  );
+    : `the result of ${shown(commands[changed])} changed when later commands were applied`;
 }
 
 function wrongDigest({ make, commands }: Trial): string | undefined {
-  const machine = make();
-  const statesByDigest = new Map([[machine.digest >>> 0, pagesOf(machine)]]);
-  const digestsByState = new Map([[pagesOf(machine), machine.digest >>> 0]]);
-  for (const [at, command] of commands.entries()) {
-    applyAll(machine, [command], at);
-    const [digest, state] = [machine.digest >>> 0, pagesOf(machine)];
+  const host = make();
+  const statesByDigest = new Map([[host.machine.digest >>> 0, pagesOf(host)]]);
+  const digestsByState = new Map([[pagesOf(host), host.machine.digest >>> 0]]);
+  for (const command of commands) {
+    host.apply(command);
+    const [digest, state] = [host.machine.digest >>> 0, pagesOf(host)];
     if ((statesByDigest.get(digest) ?? state) !== state) {
-      return `after ${shown(command)} it was as after something else, and the state was not`;
+      return `after ${shown(command)} the digest was that of an earlier, different state`;
     }
     if ((digestsByState.get(state) ?? digest) !== digest) {
-      return `after ${shown(command)} the state was as it had been before, and the digest was not`;
+      return `after ${shown(command)} the pages were those of an earlier state, but the digest was different`;
     }
     statesByDigest.set(digest, state);
     digestsByState.set(state, digest);
@@ -136,73 +152,66 @@ function wrongDigest({ make, commands }: Trial): string | undefined {
 const SMALL_BYTES = 64 * 1024;
 
 function wrongSize({ make, commands }: Trial): string | undefined {
-  const machine = make();
-  applyAll(machine, commands);
-  const { sizeBytes } = machine;
-  const captured = [...machine.capture()].reduce((sum, { length }) => sum + length, 0);
+  const host = make();
+  host.applyAll(commands);
+  const { sizeBytes } = host.machine;
+  const captured = [...host.machine.capture()].reduce((sum, { length }) => sum + length, 0);
   const isNear = sizeBytes >= 0 && 4 * sizeBytes + SMALL_BYTES >= captured &&
     sizeBytes <= 4 * captured + SMALL_BYTES;
   return isNear ? undefined : `it was ${sizeBytes}, and ${captured} B were captured`;
 }
 
-function wrongLength({ make, commands, questions }: Trial): string | undefined {
-  const machine = make();
-  applyAll(machine, commands);
-  for (const { length } of machine.capture()) {
-    if (length < 1 || length > MAX_PAGE_BYTES) return `there was a page of ${length} B`;
-  }
-  for (const { length } of questions.flatMap((question) => [...machine.query(question)])) {
-    if (length > MAX_ANSWER_BYTES) return `there was an answer of ${length} B`;
-  }
-}
-
 function movingCapture({ make, commands }: Trial): string | undefined {
-  const machine = make();
+  const host = make();
   const half = commands.length >>> 1;
-  applyAll(machine, commands.slice(0, half));
-  const then = pagesOf(machine);
-  const [walk, abandoned] = [machine.capture(), machine.capture()].map((pages) => pages[Symbol.iterator]());
+  host.applyAll(commands.slice(0, half));
+  const then = pagesOf(host);
+  const [walk, abandoned] = [host.machine.capture(), host.machine.capture()].map((pages) =>
+    pages[Symbol.iterator]()
+  );
   const first = walk?.next();
   abandoned?.next();
   abandoned?.return?.();
-  applyAll(machine, commands.slice(half), half);
+  host.applyAll(commands.slice(half));
   const pages = first === undefined || first.done === true || walk === undefined
     ? []
     : [first.value, ...restOf(walk)];
-  if (digestOfAll(pages) !== then) return "it gave other pages when commands were applied meanwhile";
-  applyAll(machine, commands, commands.length);
+  if (digestOfAll(pages) !== then) return "its pages changed when commands were applied during the capture";
+  host.applyAll(commands);
   if (digestOfAll(pages) !== then) return "pages that it had given changed later";
 }
 
 function badRestore(trial: Trial): string | undefined {
   const { make, commands } = trial;
-  const [machine, copy] = [make(), make()];
+  const [host, copy] = [make(), make()];
   const half = commands.length >>> 1;
-  applyAll(machine, commands.slice(0, half));
-  applyAll(copy, commands.toReversed()); // all of which has to go
-  copy.restore(machine.capture());
-  const difference = differenceOf(stateOf(machine, trial), stateOf(copy, trial), "after restore()");
-  if (difference !== undefined) return difference;
-  const [own, copied] = [machine, copy].map((one) => applyAll(one, commands.slice(half), half).map(digestOf));
-  if (own?.join() !== copied?.join()) return "commands that followed had other results than without it";
-  return differenceOf(stateOf(machine, trial), stateOf(copy, trial), "after restore() and the same commands");
+  host.applyAll(commands.slice(0, half));
+  copy.applyAll(commands.toReversed()); // all of which has to go
+  const hint = "the pages are no array, and can be walked only once";
+  if (!copy.restore(host.machine.capture(), half)) return `it did not take all pages (${hint})`;
+  const difference = differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore()");
+  if (difference !== undefined) return `${difference} (${hint})`;
+  const [own, copied] = [host, copy].map((one) => one.applyAll(commands.slice(half)).map(digestOf));
+  if (own?.join() !== copied?.join()) return "after restore() the same commands had different results";
+  return differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore() and the same commands");
 }
 
 function badBeginning(trial: Trial): string | undefined {
   const { make, commands } = trial;
   const beginning = stateOf(make(), trial);
-  const machine = make();
-  applyAll(machine, commands);
-  const pages = [...machine.capture()];
-  machine.restore([]);
-  const difference = differenceOf(beginning, stateOf(machine, trial), "after restore([])");
+  const host = make();
+  host.applyAll(commands);
+  const pages = [...host.machine.capture()];
+  host.restore([], 0);
+  const difference = differenceOf(beginning, stateOf(host, trial), "after restore([])");
   if (difference !== undefined) return difference;
   try {
-    machine.restore(breakingOff(pages));
+    host.restore(breakingOff(pages), commands.length);
   } catch {
-    machine.restore([]);
+    // The pages threw, as they were meant to.
   }
-  return differenceOf(beginning, stateOf(machine, trial), "after restore([]) that followed one which failed");
+  host.reset();
+  return differenceOf(beginning, stateOf(host, trial), "after a failed restore() and then restore([])");
 }
 
 function* breakingOff(pages: readonly Uint8Array[]): Generator<Uint8Array> {
@@ -213,171 +222,151 @@ function* breakingOff(pages: readonly Uint8Array[]): Generator<Uint8Array> {
 function movingAnswers({ make, commands, questions }: Trial): string | undefined {
   const half = commands.length >>> 1;
   for (const question of questions) {
-    const machine = make();
-    applyAll(machine, commands.slice(0, half));
-    const then = digestOfAll(machine.query(question));
-    const walk = machine.query(question)[Symbol.iterator]();
+    const host = make();
+    host.applyAll(commands.slice(0, half));
+    const then = digestOfAll(host.query(question));
+    const walk = host.query(question)[Symbol.iterator]();
     const first = walk.next();
     if (first.done === true) continue;
-    applyAll(machine, commands.slice(half), half);
+    host.applyAll(commands.slice(half));
     if (digestOfAll([first.value, ...restOf(walk)]) === then) continue;
-    return `the answers to ${shown(question)} were others when commands were applied meanwhile`;
+    return `the answers to ${shown(question)} changed when commands were applied during the query`;
   }
 }
 
 function changingPreparation(trial: Trial): string | undefined {
   const { make, commands } = trial;
-  const machine = make();
+  const host = make();
   const half = commands.length >>> 1;
-  applyAll(machine, commands.slice(0, half));
-  const before = stateOf(machine, trial);
-  machine.prepare?.(commands);
-  return differenceOf(before, stateOf(machine, trial), "after prepare()");
+  host.applyAll(commands.slice(0, half));
+  const before = stateOf(host, trial);
+  host.prepare(commands);
+  return differenceOf(before, stateOf(host, trial), "after prepare()");
 }
 
-function wrongLevel({ make, commands }: Trial): string | undefined {
-  const [machine, untouched] = [make(), make()];
-  if (machine.levelOf === undefined) return undefined;
-  let time = { timeMs: 0, elapsedMs: 0 };
-  for (const [at, command] of commands.entries()) {
-    let level: number;
+function noLevel({ make, commands }: Trial): string | undefined {
+  const host = make();
+  for (const command of commands) {
     try {
-      level = machine.levelOf(command);
-      if (level !== untouched.levelOf?.(command)) {
-        return `the level of ${shown(command)} depended on the state`;
-      }
+      const level = host.levelOf(command);
+      if (level === Infinity || (Number.isInteger(level) && level >= 0)) continue;
+      return `for ${shown(command)} it gave ${typeof level === "number" ? level : shownKind(level)}`;
     } catch (error) {
       return `it threw at ${shown(command)}: ${error}`;
-    }
-    const place = placeOf(at);
-    if (level !== Infinity) {
-      applyAll(machine, [command], at);
-      time = place;
-    } else if (changesState(machine, command, { ...time, index: place.index })) {
-      return `${shown(command)} changed the state`;
     }
   }
 }
 
-/** No time passes since the last command, so only this one can change the state. */
-function changesState(machine: StateMachine, command: Uint8Array, place: EntryPlace): boolean {
-  const before = [machine.digest, pagesOf(machine)].join();
-  machine.apply(command, { ...place, digest: digestOf(command) });
-  return [machine.digest, pagesOf(machine)].join() !== before;
+function wrongLevel({ make, commands }: Trial): string | undefined {
+  const [host, untouched] = [make(), make()];
+  for (const command of commands) {
+    const level = host.levelOf(command);
+    if (level !== untouched.levelOf(command)) return `the level of ${shown(command)} depended on the state`;
+    if (level !== Infinity) host.apply(command);
+    else if (changesState(host, command)) return `${shown(command)} changed the state`;
+  }
+}
+
+function changesState(host: MachineHost, command: Uint8Array): boolean {
+  const before = [host.machine.digest, pagesOf(host)].join();
+  host.applyAtOnce(command);
+  return [host.machine.digest, pagesOf(host)].join() !== before;
 }
 
 function changingQuestion(trial: Trial): string | undefined {
-  const { make, commands, questions } = trial;
-  const machine = make();
-  applyAll(machine, commands);
-  const before = stateOf(machine, trial);
-  for (const question of [...questions, ...commands]) {
+  return changeByAsking(trial, trial.questions, (host, question) => {
+    const walk = host.query(question)[Symbol.iterator]();
+    if (walk.next().done !== true) walk.return?.();
+    for (const _ of host.query(question));
+  });
+}
+
+function changingSubscription(trial: Trial): string | undefined {
+  const { make, commands, watched } = trial;
+  const [host, unwatched] = [make(), make()];
+  const subscriptions = watched.flatMap((question) => host.subscribe(question, () => {}) ?? []);
+  if (subscriptions.length === 0) return undefined;
+  for (const one of [host, unwatched]) one.applyAll(commands);
+  subscriptions.forEach(newsOf);
+  return differenceOf(stateOf(unwatched, trial), stateOf(host, trial), "with a subscriber") ??
+    changeByAsking(trial, watched, (asked, question) => asked.subscribe(question, () => {})?.end());
+}
+
+/** Asks the questions, and the commands as well: a client can send any bytes. */
+function changeByAsking(
+  trial: Trial,
+  questions: readonly Uint8Array[],
+  ask: (host: MachineHost, question: Uint8Array) => void,
+): string | undefined {
+  const host = trial.make();
+  host.applyAll(trial.commands);
+  const before = stateOf(host, trial);
+  for (
+    const question of [
+      ...questions,
+      ...trial.commands.map((bytes) => bytes.subarray(0, MAX_QUESTION_BYTES)),
+    ]
+  ) {
     try {
-      const walk = machine.query(question)[Symbol.iterator]();
-      if (walk.next().done !== true) walk.return?.();
-      for (const _ of machine.query(question));
+      ask(host, question);
     } catch {
       // That is how it says that this is not a question.
     }
-    const difference = differenceOf(before, stateOf(machine, trial), `after the question ${shown(question)}`);
+    const difference = differenceOf(before, stateOf(host, trial), `after the question ${shown(question)}`);
     if (difference !== undefined) return difference;
   }
 }
 
 function badSubscription({ make, commands, watched }: Trial): string | undefined {
   for (const question of watched) {
-    const [prompt, late] = [make(), make()].map((machine) => {
-      let isCalled = false;
-      const subscription = machine.subscribe?.(question, () => isCalled = true);
-      const news: Uint8Array[] = [];
-      const take = () => {
-        const wasCalled = isCalled;
-        isCalled = false;
-        const before = news.length;
-        for (let one = subscription?.next(); one !== undefined; one = subscription?.next()) news.push(one);
-        return wasCalled || news.length === before;
-      };
-      return { machine, subscription, news, take, isCalled: () => isCalled };
+    const [prompt, late] = [make(), make()].map((host) => {
+      const subscriber = { host, isCalled: false };
+      return Object.assign(subscriber, {
+        subscription: host.subscribe(question, () => subscriber.isCalled = true),
+      });
     });
     if (prompt?.subscription === undefined || late?.subscription === undefined) return undefined;
-    for (const [at, command] of commands.entries()) {
-      applyAll(prompt.machine, [command], at);
-      if (!prompt.take()) return `there was news after ${shown(command)}, and changed() was not called`;
+    // A node looks once without being called.
+    const told = newsOf(prompt.subscription);
+    for (const command of commands) {
+      prompt.isCalled = false;
+      prompt.host.apply(command);
+      const news = newsOf(prompt.subscription);
+      told.push(...news);
+      const wrong = told.findIndex((one) => !(one instanceof Uint8Array));
+      if (wrong >= 0) return `next() gave ${shownKind(told[wrong])} as news; give bytes, or undefined`;
+      if (news.length > 0 && !prompt.isCalled) {
+        return `there was news after ${shown(command)}, and changed() was not called`;
+      }
     }
-    applyAll(late.machine, commands);
-    late.take();
-    if (digestOfAll(prompt.news) !== digestOfAll(late.news)) {
-      return `who took the news of ${shown(question)} at the end had others than who took each at once`;
+    late.host.applyAll(commands);
+    if (digestOfAll(told) !== digestOfAll(newsOf(late.subscription))) {
+      return `two subscribers to ${
+        shown(question)
+      } got different news: one read after each command, one at the end`;
     }
+    late.isCalled = false;
     late.subscription.end();
-    applyAll(late.machine, commands, commands.length);
-    if (late.isCalled()) return "changed() was called after end()";
+    late.host.applyAll(commands);
+    if (late.isCalled) return "changed() was called after end()";
   }
 }
 
 // --------------------------------------------------------------------------------------------- helpers
 
-/** Applies commands as the entries after `after`, and returns the results. Time passes from one to the next. */
-function applyAll(machine: StateMachine, commands: readonly Uint8Array[], after = 0): Uint8Array[] {
-  return commands.map((command, at) => {
-    const place = placeOf(after + at);
-    const { due } = machine;
-    if (due !== undefined && (due.timeMs <= place.timeMs || due.elapsedMs <= place.elapsedMs)) {
-      machine.passTime?.(place);
-    }
-    return machine.apply(command, { ...place, digest: digestOf(command) });
-  });
-}
-
-/** Pauses grow by this factor, from a millisecond to some weeks, and then begin anew. So short and long timers ring. */
-const PAUSES = { factor: 1.45, count: 60 };
-
-/** Where the command with this number stands in the log, counted from 0, and what time it is there. */
-function placeOf(number: number): EntryPlace {
-  const { factor, count } = PAUSES;
-  const pausedMs = Math.floor(Math.floor(number / count) * factor ** count + factor ** (number % count));
-  const index = 3 * number + 1;
-  return { index, timeMs: 1_000 * index + pausedMs, elapsedMs: 10 * index + pausedMs };
-}
-
-/** What can be seen of a state. */
-interface SeenState {
-  readonly pages: number;
-  readonly digest: number;
-  readonly answers: readonly number[];
-}
-
-function stateOf(machine: StateMachine, { questions }: Trial): SeenState {
-  const answers = questions.map((question) => digestOfAll(machine.query(question)));
-  return { pages: pagesOf(machine), digest: machine.digest >>> 0, answers };
-}
-
-function differenceOf(a: SeenState, b: SeenState, when: string): string | undefined {
-  if (a.answers.join() !== b.answers.join()) return `${when} it gave other answers`;
-  if (a.pages !== b.pages) return `${when} it captured other pages`;
-  return a.digest === b.digest ? undefined : `${when} it had another digest`;
-}
-
-function pagesOf(machine: StateMachine): number {
-  return digestOfAll(machine.capture());
-}
-
-/** One number for pieces of bytes, their lengths included. */
-function digestOfAll(pieces: Iterable<Uint8Array>): number {
-  const numbers = [...pieces].flatMap((piece) => [piece.length, digestOf(piece)]);
-  return digestOf(new Uint8Array(Float64Array.from(numbers).buffer));
+/** All that there is to take. It ends with the first that is not bytes: a `null` for "no news" would come for ever. */
+function newsOf(subscription: Subscription): Uint8Array[] {
+  const news: Uint8Array[] = [];
+  for (let one = subscription.next(); one !== undefined; one = subscription.next()) {
+    if (!(one instanceof Uint8Array)) return [...news, one];
+    // No bytes are no news: they only say that the machine is still looking.
+    if (one.length > 0) news.push(one);
+  }
+  return news;
 }
 
 function restOf(walk: Iterator<Uint8Array>): Uint8Array[] {
   const rest: Uint8Array[] = [];
   for (let one = walk.next(); one.done !== true; one = walk.next()) rest.push(one.value);
   return rest;
-}
-
-const MAX_SHOWN_BYTES = 32;
-
-function shown(bytes: Uint8Array = new Uint8Array()): string {
-  if (bytes.length === 0) return "no bytes";
-  const cut = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
-  return `0x${bytes.subarray(0, MAX_SHOWN_BYTES).toHex()}${cut}`;
 }

@@ -1,5 +1,6 @@
 /** The suite that any state machine can be put through: it takes what is right, and names what is wrong with the rest. */
 import { assertEquals, assertThrows } from "@std/assert";
+import { MAX_COMMAND_BYTES } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import type { CommandPlace, StateMachine, Subscription } from "../../src/machine/mod.ts";
 import { checkStateMachine, MachineCheckError } from "../../src/testing/mod.ts";
@@ -9,9 +10,12 @@ import { atomic, commandOf, mutation, questionOf, range } from "../kv/store_comm
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** A text has to fit into an answer. */
+const MAX_TEXT_BYTES = 100;
+
 /** A machine as it should be: a list of the texts that it was given, each once, with a page and an answer for each. */
 class Texts implements StateMachine {
-  readonly name = "texts";
+  readonly name: string = "texts";
   protected texts: string[] = [];
   protected readonly subscribers = new Set<(text: string) => void>();
 
@@ -28,7 +32,7 @@ class Texts implements StateMachine {
   }
 
   apply(command: Uint8Array, _place?: CommandPlace): Uint8Array {
-    const text = decoder.decode(command);
+    const text = command.length > MAX_TEXT_BYTES ? "" : decoder.decode(command);
     if (text !== "" && !this.texts.includes(text)) {
       this.texts = [...this.texts, text];
       for (const tell of this.subscribers) tell(text);
@@ -140,7 +144,7 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
     },
   ],
   [
-    /levelOf\(\) goes by the bytes alone.*it threw/,
+    /levelOf\(\) gives a whole number.*it threw/,
     "throws when it is asked for the level of noise",
     class extends Texts {
       levelOf = (command: Uint8Array) => new DataView(command.slice().buffer).getUint32(0) * 0;
@@ -350,6 +354,219 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       }
     },
   ],
+  [
+    /a result has at most 1024 B.*had \d+ B/,
+    "repeats a command that it does not understand",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        return command.length > MAX_TEXT_BYTES ? command.slice() : super.apply(command);
+      }
+    },
+  ],
+  [
+    /no bytes make apply\(\) throw.*RangeError/,
+    "spreads one kind of command into arguments",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        if (decoder.decode(command.subarray(0, 4)) === "pear") String.fromCharCode(...command);
+        return super.apply(command);
+      }
+    },
+  ],
+  [
+    /no bytes make apply\(\) throw.*\(2097152 B\)/,
+    "has no room for the longest command",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        if (command.length === MAX_COMMAND_BYTES) throw new RangeError("no room");
+        return super.apply(command);
+      }
+    },
+  ],
+  [
+    /levelOf\(\) gives a whole number.*it threw.*RangeError/,
+    "spreads a command to find its level",
+    class extends Texts {
+      levelOf = (command: Uint8Array) => Math.min(0, ...command);
+    },
+  ],
+  [
+    /restore\(\) brings back all.*different.*only once/,
+    "walks the pages twice",
+    class extends Texts {
+      override restore(pages: Iterable<Uint8Array>): void {
+        super.restore([...pages].length > 0 ? pages : []);
+      }
+    },
+  ],
+  [
+    /restore\(\) brings back all.*did not take all pages/,
+    "takes the pages for an array",
+    class extends Texts {
+      override restore(pages: Iterable<Uint8Array>): void {
+        super.restore((pages as Uint8Array[])[0] === undefined ? [] : pages);
+      }
+    },
+  ],
+  [
+    /byteOffset.*what apply\(\) did/,
+    "reads a command from the start of its buffer",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        return super.apply(new Uint8Array(command.buffer, 0, command.length));
+      }
+    },
+  ],
+  [
+    /byteOffset.*the level of/,
+    "finds the level in the whole buffer",
+    class extends Texts {
+      levelOf = (command: Uint8Array) => command.buffer.byteLength > 10 ? 1 : 0;
+    },
+  ],
+  [
+    /byteOffset.*the answers to/,
+    "takes the whole buffer for the question",
+    class extends Texts {
+      override query(question: Uint8Array): Generator<Uint8Array> {
+        return super.query(new Uint8Array(question.buffer));
+      }
+    },
+  ],
+  [
+    /byteOffset.*after restore\(\)/,
+    "takes the whole buffer for a page",
+    class extends Texts {
+      override restore(pages: Iterable<Uint8Array>): void {
+        super.restore([...pages].map((page) => new Uint8Array(page.buffer)));
+      }
+    },
+  ],
+  [
+    /and not kept.*was a view of the command/,
+    "gives a part of the command as its result",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return command.subarray(0, 8);
+      }
+    },
+  ],
+  [
+    /a command are not changed.*apply\(\) wrote into/,
+    "wipes a command that it has applied",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        const result = super.apply(command);
+        command.fill(0);
+        return result;
+      }
+    },
+  ],
+  [
+    /a command are not changed.*levelOf\(\) wrote into/,
+    "sorts a command to find its level",
+    class extends Texts {
+      levelOf = (command: Uint8Array) => command.sort().length * 0;
+    },
+  ],
+  [
+    /a command are not changed.*prepare\(\) wrote into/,
+    "turns commands round while it prepares",
+    class extends Texts {
+      prepare = (commands: readonly Uint8Array[]) => commands.forEach((command) => command.reverse());
+    },
+  ],
+  [
+    /each in a Uint8Array.*query\(\) gave a value of type string/,
+    "answers with strings",
+    class extends Texts {
+      override *query(): Generator<Uint8Array> {
+        yield* this.texts as unknown as Uint8Array[];
+      }
+    },
+  ],
+  [
+    /each in a Uint8Array.*capture\(\) gave a value of type string/,
+    "captures strings",
+    class extends Texts {
+      override *capture(): Generator<Uint8Array> {
+        yield* this.texts as unknown as Uint8Array[];
+      }
+    },
+  ],
+  [
+    /in Uint8Arrays.*next\(\) gave a value of type string/,
+    "tells its news as strings",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        const { next, end } = super.subscribe(question, changed);
+        return { next: () => next()?.toHex() as unknown as Uint8Array, end };
+      }
+    },
+  ],
+  [
+    /in Uint8Arrays.*next\(\) gave nothing/,
+    "gives null when it has no news",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        const { next, end } = super.subscribe(question, changed);
+        return { next: () => next() ?? null as unknown as undefined, end };
+      }
+    },
+  ],
+  [
+    /subscribe\(\) tells all.*got different news/,
+    "keeps only the latest news",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        const { next, end } = super.subscribe(question, changed);
+        const latest = (last?: Uint8Array): Uint8Array | undefined => {
+          const news = next();
+          return news === undefined ? last : latest(news);
+        };
+        return { next: () => latest(), end };
+      }
+    },
+  ],
+  [
+    /subscribe\(\) changes nothing.*with a subscriber/,
+    "notes its subscribers in its state",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        this.apply(encoder.encode("watched"));
+        return super.subscribe(question, changed);
+      }
+    },
+  ],
+  [
+    /subscribe\(\) changes nothing.*after the question/,
+    "forgets all at a subscription that it does not know",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        if (question.length > 1) this.texts = [];
+        return super.subscribe(question, changed);
+      }
+    },
+  ],
+  ...[NaN, -1, 0.5, undefined].map((level) =>
+    [
+      /levelOf\(\) gives a whole number.*it gave/,
+      `gives ${level} as a level`,
+      class extends Texts {
+        levelOf = () => level as number;
+      },
+    ] as const
+  ),
+  ...["", "é".repeat(33), "\ud800"].map((name) =>
+    [
+      /name is a text of 1 to 64 B/,
+      `has the name ${JSON.stringify(name)}`,
+      class extends Texts {
+        override readonly name = name;
+      },
+    ] as const
+  ),
 ];
 
 for (const [rule, what, Machine] of BROKEN) {
@@ -359,6 +576,37 @@ for (const [rule, what, Machine] of BROKEN) {
     if (!rule.test(error.message)) throw new Error(`it says: ${error.message}`);
   });
 }
+
+Deno.test("checkStateMachine() tells restore() the index of the last command that the pages hold", () => {
+  class Indexed extends Texts {
+    #index = 0;
+    override apply(command: Uint8Array, { index }: CommandPlace): Uint8Array {
+      super.apply(command);
+      const result = encoder.encode(`after ${this.#index}`);
+      this.#index = index;
+      return result;
+    }
+    override restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
+      super.restore(pages);
+      this.#index = lastApplied;
+    }
+  }
+  checkStateMachine(() => new Indexed(), { ...SAMPLES, histories: 2 });
+});
+
+Deno.test("checkStateMachine() leaves the samples as they are, whatever the machine writes into", () => {
+  class Wiping extends Texts {
+    override apply(command: Uint8Array): Uint8Array {
+      return super.apply(command.fill(1));
+    }
+    override query(question: Uint8Array): Generator<Uint8Array> {
+      return super.query(question.fill(1));
+    }
+  }
+  const samples = structuredClone(SAMPLES);
+  assertThrows(() => checkStateMachine(() => new Wiping(), samples), MachineCheckError);
+  assertEquals(samples, SAMPLES);
+});
 
 Deno.test("checkStateMachine() wants samples: without any it would find nothing", () => {
   const { code, fault } = assertThrows(
