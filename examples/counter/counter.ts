@@ -11,7 +11,8 @@ export class Counter implements StateMachine {
   #sum = 0;
 
   get digest(): number {
-    return this.#sum;
+    // A digest has 32 bits, and the sum has more: without its upper half, 1 and 2 ** 32 + 1 would look alike.
+    return this.#sum ^ Math.imul(Math.floor(this.#sum / 2 ** 32), 0x9e3779b1);
   }
 
   levelOf(command: Uint8Array): number {

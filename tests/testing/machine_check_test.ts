@@ -1,5 +1,6 @@
 /** The suite that any state machine can be put through: it takes what is right, and names what is wrong with the rest. */
 import { assertEquals, assertThrows } from "@std/assert";
+import { Counter } from "../../examples/counter/counter.ts";
 import { MAX_COMMAND_BYTES } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import type { CommandPlace, StateMachine, Subscription } from "../../src/machine/mod.ts";
@@ -123,6 +124,11 @@ Deno.test("the key-value store keeps the contract of a state machine, with pages
     ],
     histories: 5,
   });
+});
+
+Deno.test("the digest of the example counter tells sums apart that differ only above 32 bits", () => {
+  const commands = [1, 2 ** 32, -(2 ** 33)].map((step) => encoder.encode(`${step}`));
+  checkStateMachine(() => new Counter(), { commands, questions: [new Uint8Array()], histories: 1 });
 });
 
 /** Each breaks one rule, in a way in which it is easily broken. */
