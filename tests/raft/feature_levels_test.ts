@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 import type { NodeId, PeerMessage } from "../../src/raft/mod.ts";
 import { acknowledge, ELECTION_MAX_MS, settledLeaderOf, TestServer } from "./harness.ts";
-import { register } from "./members.ts";
+import { addressOf, move, register } from "./members.ts";
 import { appendResponse, preVoteResponse, voteResponse } from "./messages.ts";
 
 const LEVELS = ["0.2.0", "0.3.0"];
@@ -39,15 +39,15 @@ Deno.test("the level is not raised while a member is silent: it may come back wi
 /** A leader that knows more than the log has, and hears from a follower that knows `level`. */
 function leaderThatHears(level: number) {
   const leader = settledLeaderOf([1, 2], 1, [], { levels: LEVELS });
-  const hear = () =>
+  const hear = (matchIndex = leader.view.lastLogIndex) =>
     leader.step({
       kind: "message",
       from: 2,
       level,
-      message: appendResponse({ term: 1, matchIndex: leader.view.lastLogIndex }),
+      message: appendResponse({ term: 1, matchIndex }),
     });
-  const beat = () => {
-    hear();
+  const beat = (matchIndex?: number) => {
+    hear(matchIndex);
     leader.waitForWake();
     leader.settle();
     return leader.view.configuration.levels;
@@ -78,11 +78,29 @@ Deno.test("a new leader does not go by what a silent member knew once: it may ha
   assertEquals(beat(), LEVELS);
 });
 
-Deno.test("the level is not raised while a change of the members is not committed, and then with the new member", () => {
+Deno.test("the level is not raised while a change of the members is not committed", () => {
+  const { leader, beat } = leaderThatHears(2);
+  const matchIndex = leader.view.lastLogIndex;
+  leader.changeMembers(1, move(2, addressOf(5)));
+  leader.settle();
+  assertEquals(beat(matchIndex), undefined);
+  acknowledge(leader, 2);
+  assertEquals(beat(), LEVELS);
+});
+
+Deno.test("the level is not raised while the leader hands over, but when it has given that up", () => {
+  const { leader, beat } = leaderThatHears(2);
+  leader.transfer(1, 2);
+  const deadlineMs = leader.nowMs + ELECTION_MAX_MS;
+  assertEquals(beat(), undefined);
+  while (leader.nowMs < deadlineMs) beat();
+  assertEquals(beat(), LEVELS);
+});
+
+Deno.test("the level is not raised while a new member has not said what it knows", () => {
   const { leader, beat, hear } = leaderThatHears(2);
   leader.changeMembers(1, register(3));
   leader.settle();
-  assertEquals(beat(), undefined, "the change is not committed");
   acknowledge(leader, 2);
   assertEquals(beat(), undefined, "nobody knows what node 3 knows");
   leader.changeMembers(2, { kind: "deregister", id: 3 });
