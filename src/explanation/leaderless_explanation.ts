@@ -175,7 +175,7 @@ function explainFollowing({ leader: inForce }: ClusterView, report: NodeReport):
 }
 
 /**
- * A node without its memory begins a new life as soon as the others have a leader. If they are too few to elect one,
+ * A node whose recall is lost begins a new life as soon as the others have a leader. If they are too few to elect one,
  * the cluster may be new or may have been moved: the node knows that only when every voter has answered.
  */
 function explainRejoining(view: ClusterView, report: NodeReport): string {

@@ -2,7 +2,7 @@
  * How a server comes back when it may have forgotten something. Its disk was damaged, replaced, copied or put back, or
  * the others know of a later life of it.
  *
- * Such a server must not act on a memory with holes. It could vote a second time in a term, or help to elect a leader
+ * Such a server must not act on a recall with holes. It could vote a second time in a term, or help to elect a leader
  * that lacks an entry which it once acknowledged. So it takes no part, and asks the others to let it begin anew, with a
  * number that it has drawn for this question. The leader writes into the log that this member begins a new *life* with
  * that number. A majority without the member has to commit this entry; then the leader tells the member. From then on

@@ -102,7 +102,7 @@ export interface LeaderReads {
   confirmed: ConfirmedRead[];
 }
 
-/** A server without all of its memory. It asks the others, and takes no part until it knows enough (`rejoin.ts`). */
+/** A server whose recall is not whole. It asks the others, and takes no part until it knows enough (`rejoin.ts`). */
 export interface Rejoining {
   readonly name: "rejoining";
   readonly recall: Exclude<Recall, "whole">;

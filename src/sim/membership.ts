@@ -1,7 +1,7 @@
 /**
  * The members of a simulated cluster over time: what the operator changes, and how much of the cluster may be damaged.
  *
- * Nobody can lead a cluster of which a majority has lost its memory, and the nodes are not to blame for that. So before
+ * Nobody can lead a cluster of which a majority has lost its recall, and the nodes are not to blame for that. So before
  * the simulator damages a disk or removes a member, it makes sure that every configuration that any node may believe in
  * keeps a majority of sound voters, its learners counted as if they were voters already.
  *

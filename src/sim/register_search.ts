@@ -6,7 +6,7 @@
  *
  * The search is that of Wing and Gong (1993): an operation is *minimal* if it was called before the first return
  * among those that are not yet placed. Only a minimal one may come next; try each, go on with the rest, step back
- * when stuck. Lowe (2017) adds the memory: two ways to the same set of placed operations and the same value have
+ * when stuck. Lowe (2017) adds a cache: two ways to the same set of placed operations and the same value have
  * the same future, so the second is cut off. On top of these stand four facts about registers; each keeps the
  * answer exact and takes a factor out of the search:
  *

@@ -1,7 +1,7 @@
 /**
  * Which nodes remember all that they ever promised: the simulator's own account, of which no node knows anything.
  *
- * Nobody can lead a cluster of which a majority has lost its memory, and the nodes are not to blame for that. So
+ * Nobody can lead a cluster of which a majority has lost its recall, and the nodes are not to blame for that. So
  * nothing is done to a disk unless a sound majority is left. A node that has forgotten something needs that majority to
  * begin a new life, and is sound again when it takes part in it.
  *

@@ -19,7 +19,7 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
   const directory = DataDirectory.open(fileSystem, path, identity, { drawId: noId }, state);
   try {
     const { hardState, recall } = directory.recovered;
-    if (recall !== "copied") throw new Error(`${path}: the memory is ${recall}, and not that of a copy`);
+    if (recall !== "copied") throw new Error(`${path}: the recall is ${recall}, and not that of a copy`);
     // The first batch begins a new segment, and its header says where the directory is.
     const { owedEnd: _, ...trusted } = hardState;
     directory.append({ sequence: 1, hardState: trusted, entries: [] });

@@ -39,7 +39,7 @@ export interface DirectoryIdentity {
   readonly node: number;
 }
 
-/** A locked directory that a replica keeps its memory in. */
+/** A locked directory that a replica keeps its log and its snapshots in. */
 export class DataDirectory implements DurableStorage {
   readonly path: string;
   #recovered: Recovered;

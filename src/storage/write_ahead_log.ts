@@ -73,7 +73,7 @@ export interface LogStart {
   readonly highestSequence: number;
   /** The next batch must begin a new segment. */
   readonly mustBegin: boolean;
-  /** The first batch must begin a new life: the memory of this one has holes, which the new segment would hide. */
+  /** The first batch must begin a new life: the recall of this one has holes, which the new segment would hide. */
   readonly mustRejoin: boolean;
   /** Files that the next new segment makes void. */
   readonly voided: readonly string[];
@@ -391,7 +391,7 @@ export class WriteAheadLog {
 
   #requireRejoin(hardState: HardState | undefined): void {
     if ((hardState?.life ?? 0) > (this.#hardState.life ?? 0)) return;
-    throw new Error("the first batch of a node whose memory is lost must begin a new life");
+    throw new Error("the first batch of a node whose recall is lost must begin a new life");
   }
 
   #requireUsable(): void {

@@ -1,4 +1,4 @@
-/** Coming back without a memory to a cluster whose members have changed since (src/raft/rejoin.ts). */
+/** Coming back with a lost recall to a cluster whose members have changed since (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
 import type { Configuration, Recall } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
@@ -114,7 +114,7 @@ Deno.test("one that is no member waits, and goes on when it is registered", () =
   assertEquals([role, shown(configuration), votedFor], ["follower", "1? 2 3 4", 3]);
 });
 
-Deno.test("one that was removed while it had no memory does not come back as a voter of the old members", () => {
+Deno.test("one that was removed while its recall was lost does not come back as a voter of the old members", () => {
   const node = new Forgetful("copied", { entries: logOf(1, 1) });
   node.wait(ELECTION_MAX_MS);
   node.answer(2, 4, "copied", { configurations: [membersAt(5, 2, [2, 3])] });

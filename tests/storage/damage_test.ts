@@ -383,7 +383,7 @@ Deno.test("a crash at any step of leaving damage behind finds the damage again, 
         disk.crash();
         const { recovered, report } = open(disk, OPTIONS).storage;
         outcomes.add(`${recovered.recall} ${recovered.hardState.life} ${isSynced}`);
-        // The one thing that must not be: a memory that looks whole and does not say that it rejoins.
+        // The one thing that must not be: a recall that looks whole and does not say that it rejoins.
         if (recovered.recall === "whole") {
           assertEquals([recovered.hardState, report.damage], [rejoin, undefined]);
           if (isSynced) assertEquals(recovered.entries.at(-1)?.index, lastIndex + 1);

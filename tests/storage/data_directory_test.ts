@@ -102,7 +102,7 @@ Deno.test("takeRecovered() hands over the entries, and keeps none of them", () =
   assertEquals(again.recovered, { ...recovered, entries: [] });
 });
 
-Deno.test("the memory of a directory that promised nothing is new", () => {
+Deno.test("the recall of a directory that promised nothing is new", () => {
   const disk = makeDisk();
   open(disk).storage.close();
   assertEquals(open(disk).storage.recovered.recall, "new");

@@ -306,7 +306,7 @@ export const DIRECTORY_SCENARIOS = [
 
   scenario("another-nodes-directory", {
     nodes: 3,
-    says: "a node does not start with the directory of another: two would speak with the memory of one",
+    says: "a node does not start with the directory of another: two would answer for the promises of one",
     source: "volumes that were exchanged",
   }, (c) => {
     c.elect(1);
