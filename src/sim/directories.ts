@@ -130,7 +130,7 @@ export class Directories {
         if (isChanging || this.#impostors.size > 0 || !soundness.sound.includes(fault.node)) return false;
         // A node that has never heard of its cluster would take any other for it.
         return nodes.every((node) =>
-          this.#world.machine(node).state === "away" || soundness.knowsCluster(node)
+          this.#world.machine(node).condition === "away" || soundness.knowsCluster(node)
         );
       case "flagLeft": {
         if (this.#world.machine(fault.node).flags[fault.flag] === fault.isLeft) return false;

@@ -19,7 +19,7 @@ import { DataDirectory } from "../storage/data_directory.ts";
 import { StorageError } from "../storage/errors.ts";
 import { addressAt, beginDirectory, beginningOf, firstPort, openDirectory } from "./beginnings.ts";
 import { DiskTrouble, PowerCut } from "./disk_trouble.ts";
-import type { MachineState, MachineWorld } from "./machine_world.ts";
+import type { MachineCondition, MachineWorld } from "./machine_world.ts";
 import type { MutantHooks } from "./mutant.ts";
 import { nodeOptions, proofOf, replicaOptions } from "./node_options.ts";
 import { sentenceOfStart } from "./start_sentence.ts";
@@ -39,7 +39,7 @@ export class Machine {
   readonly #random: Random;
   readonly #hooks: MutantHooks;
   readonly #clock: LocalClock;
-  #state: MachineState = "down";
+  #condition: MachineCondition = "down";
   #process: Process | undefined;
   #replica: WatchedReplica | undefined;
   /** Counts the processes. */
@@ -67,7 +67,7 @@ export class Machine {
   constructor(id: NodeId, world: MachineWorld, random: Random, diskRandom: Random, clock: LocalClock) {
     this.id = id;
     this.#port = firstPort(id);
-    if (id > world.settings.nodes) this.#state = "away";
+    if (id > world.settings.nodes) this.#condition = "away";
     this.#world = world;
     this.#random = random;
     this.#clock = clock;
@@ -84,12 +84,12 @@ export class Machine {
     this.#hooks.disk?.(this.disk);
   }
 
-  get state(): MachineState {
-    return this.#state;
+  get condition(): MachineCondition {
+    return this.#condition;
   }
 
   get isUp(): boolean {
-    return this.#state === "up";
+    return this.#condition === "up";
   }
 
   get port(): number {
@@ -112,7 +112,7 @@ export class Machine {
 
   /** Starts the process: recovers what is on the disk. */
   start(): void {
-    if (this.#state !== "down") return;
+    if (this.#condition !== "down") return;
     const { queue, streams } = this.#world;
     const process = new Process({
       end: this.id,
@@ -153,7 +153,7 @@ export class Machine {
       ended: (end, error) => this.#onEnd(error ?? end, "running"),
     });
     this.hasDisk = true;
-    this.#state = "up";
+    this.#condition = "up";
     const [peer, client] = [
       streams.open(process, listensAt.peerPort),
       streams.open(process, listensAt.clientPort),
@@ -196,7 +196,7 @@ export class Machine {
   /** Starts as a new member, with the members that it was told of; by default with those that it was told of before. */
   join(configuration: Configuration | undefined): void {
     this.#joined = configuration ?? this.#joined ?? beginningOf(this.#world.settings.nodes);
-    if (this.#state === "away") this.#state = "down";
+    if (this.#condition === "away") this.#condition = "down";
     this.#isJoinDue = this.isUp;
     this.start();
   }
@@ -249,7 +249,7 @@ export class Machine {
     this.trouble.end();
     this.setClockRate(1);
     if (this.isUp) this.#process?.wake();
-    else if (this.#state === "away") this.join(undefined);
+    else if (this.#condition === "away") this.join(undefined);
     else this.start();
   }
 
@@ -323,11 +323,11 @@ export class Machine {
     this.#die();
     this.disk.killProcess();
     if (fate === "removed") {
-      this.#state = "away";
+      this.#condition = "away";
       if (this.#isJoinDue) this.#world.queue.after(0, () => this.join(undefined));
       this.#world.tell(this.id, 12, () => "ends: it was removed from the cluster");
     } else if (fate === "hopeless" || cause instanceof DivergedError) {
-      this.#state = "refused";
+      this.#condition = "refused";
       const reason = cause instanceof DivergedError
         ? cause.message
         : "too few of the others remember what it has forgotten";
@@ -343,7 +343,7 @@ export class Machine {
     this.#process = undefined;
     this.#replica = undefined;
     this.trouble.cutAfter = 0;
-    if (this.#state === "up") this.#state = "down";
+    if (this.#condition === "up") this.#condition = "down";
   }
 
   #setClock(localMs: number, rate: number): void {

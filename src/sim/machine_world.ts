@@ -13,7 +13,7 @@ import type { Mutant } from "./mutant.ts";
 import type { Settings } from "./settings.ts";
 
 /** What a machine does at present. One that is `away` is no member, as far as it knows; `refused` is for good. */
-export type MachineState = "up" | "down" | "away" | "refused";
+export type MachineCondition = "up" | "down" | "away" | "refused";
 
 /** What a machine needs of its world. */
 export interface MachineWorld {

@@ -44,11 +44,11 @@ export class Soundness {
     this.#look();
     const { checker } = this.#world;
     return this.#world.nodes.filter((node) => {
-      const { state, flags } = this.#world.machine(node);
+      const { condition, flags } = this.#world.machine(node);
       // The others have begun without it: it needs their help as if it had forgotten everything.
       const isLate = checker.committedUpTo > 0 && checker.diskOf(node).isBlank;
       return !this.#forgetful.has(node) && !isLate && !flags.isRejoining &&
-        (state === "up" || state === "down");
+        (condition === "up" || condition === "down");
     });
   }
 

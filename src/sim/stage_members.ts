@@ -96,7 +96,7 @@ export class StageMembers {
 
   /** Whether a node has ended because it is no member any more. */
   isAway(node: NodeId): boolean {
-    return this.#world.machine(node).state === "away";
+    return this.#world.machine(node).condition === "away";
   }
 
   /** Lets time pass until a node counts exactly these voters. */

@@ -335,7 +335,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   }
 
   #maybeRestart(machine: Machine): void {
-    if (machine.state !== "down" || machine.isRestartDue) return;
+    if (machine.condition !== "down" || machine.isRestartDue) return;
     machine.isRestartDue = true;
     this.queue.after(this.#restartRandom.between(20, 3_000), () => {
       machine.isRestartDue = false;

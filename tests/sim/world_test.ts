@@ -76,10 +76,10 @@ Deno.test("World.apply() kills, and the machine comes back by itself unless told
   const world = newWorld();
   world.apply({ kind: "kill", node: 2 });
   world.advance(5_000);
-  assertEquals(world.machine(2).state, "down");
+  assertEquals(world.machine(2).condition, "down");
   world.setRestarts(true);
   world.advance(5_000);
-  assertEquals(world.machine(2).state, "up");
+  assertEquals(world.machine(2).condition, "up");
 });
 
 Deno.test("World keeps what was synced through a power cut", () => {
@@ -131,7 +131,7 @@ Deno.test("World.flipBit() in the middle of a log makes the node ask the others"
   const world = newWorld();
   led(world);
   world.flipBit(3, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes / 2) });
-  assertEquals(world.machine(3).state, "down");
+  assertEquals(world.machine(3).condition, "down");
   world.machine(3).start();
   assertEquals(world.machine(3).view()?.role, "rejoining");
   assertEquals(world.soundness.sound, [1, 2]);
@@ -156,7 +156,7 @@ Deno.test("World.healCore() starts the core whatever was wrong with it, and ends
   world.apply({ kind: "kill", node: 2 });
   world.advance(3_000);
   world.healCore([1, 2]);
-  assertEquals(world.machines.map((machine) => machine.state), ["up", "up", "down"]);
+  assertEquals(world.machines.map((machine) => machine.condition), ["up", "up", "down"]);
   assert(world.advanceUntil(() => world.leader() !== 0, 10_000));
 });
 
