@@ -1,5 +1,5 @@
 /**
- * Ten thousand strangers, in a process of its own: who attacks from elsewhere takes no processor time of the nodes.
+ * Ten thousand strangers, in a process of its own: whoever attacks from elsewhere takes no processor time of the nodes.
  *
  *     deno run -A bench/hostile_crowd.ts HOST PORT COUNT
  *

@@ -55,7 +55,8 @@ export const NODE_COMMAND: Command = {
     },
     {
       name: "insecure",
-      summary: "listen beyond this machine without TLS and tokens: who reaches the ports can do everything",
+      summary:
+        "listen beyond this machine without TLS and tokens: whoever reaches the ports can do everything",
     },
     {
       name: "log",

@@ -52,8 +52,8 @@ export function hintOf(error: DraftyError): string | undefined {
     case "unauthenticated":
       return "put the token into DRAFTY_TOKEN, or name a file with --token-file";
     case "exposed":
-      return '"drafty cert init" and "drafty token add operator --role admin" begin what protects it; who knows better ' +
-        "gives --insecure, or insecure = true in cluster.toml";
+      return '"drafty cert init" and "drafty token add operator --role admin" begin what protects it; ' +
+        "to run without that, give --insecure, or insecure = true in cluster.toml";
     case "corruptLog":
       return `check the disk, then start node ${hinted.node} with a backup of ${hinted.directory}; "drafty check ` +
         `${hinted.directory}" shows all of it; without a backup, "drafty recover ${hinted.directory}" goes on from what ` +

@@ -267,7 +267,7 @@ ${TUPLES}`,
     details: `${LOCKS}
 
 A program that stands still does not hear that it has lost the lock. So the program finds a number in DRAFTY_LOCK_TOKEN
-that is greater for each who has the lock: what it writes to can refuse a smaller one than it has seen.`,
+that is greater for each new holder of the lock: what it writes to can refuse a smaller one than it has seen.`,
     examples: [
       "drafty client lock deploy -- ./deploy.sh",
       "drafty client lock nightly --wait 1s -- make backup",

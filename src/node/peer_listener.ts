@@ -6,8 +6,8 @@
  * with this node as its sender. Such a message changes nothing; a node of another cluster is told about its mistake
  * (`strangers.ts`). Only the log knows whether the sender is a member, so the server checks that.
  *
- * With TLS, the certificate must be that of the sender. Who has none, or a wrong one, is told the reason: it is most
- * likely a node of this cluster whose files are mixed up.
+ * With TLS, the certificate must be that of the sender. A sender with none, or a wrong one, is told the reason: it is
+ * most likely a node of this cluster whose files are mixed up.
  *
  * @module
  */

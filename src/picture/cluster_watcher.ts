@@ -56,7 +56,7 @@ export class ClusterWatcher {
   async #look(): Promise<Picture> {
     const { platform, wallNow, targets, advise } = this.#options;
     if (this.#earlier.length === 0) {
-      // During writes followers always lack the newest entries. Who lags is only seen a moment later.
+      // During writes followers always lack the newest entries. Only a second look shows which of them lag.
       this.#earlier = reportsOf(await this.#ask());
       await this.#within(CATCH_UP_MS, new Promise(() => {}));
     }

@@ -104,7 +104,7 @@ export const INVARIANTS = {
   },
   "watches-miss-nothing": {
     source: "drafty",
-    says: "who watches keys is told what happens to them: in order, once, whichever node tells",
+    says: "whoever watches keys is told what happens to them: in order, once, whichever node tells",
   },
   "time-goes-on": { source: "drafty", says: "the time that state machines are told never goes back" },
   "time-passes-once": {

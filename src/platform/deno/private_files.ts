@@ -7,7 +7,7 @@ import { ConfigError } from "../../config/mod.ts";
 
 /** How often a change is looked for. */
 const LOOK_MS = 1_000;
-/** Who wants more has named a wrong file. */
+/** A longer file was named by mistake. */
 const MAX_BYTES = 1024 * 1024;
 
 /**

@@ -125,7 +125,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "wish-not-told",
     summary:
-      "who stands because the leader wishes it does not say so, and is refused because a leader is alive",
+      "a node that stands because the leader wishes it does not say so, and is refused because a leader is alive",
     origin: "thesis, 3.10",
     hooks: () => ({
       send: (message) => message.type === "RequestVoteRequest" ? { ...message, isTransfer: false } : message,

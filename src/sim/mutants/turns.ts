@@ -82,7 +82,7 @@ export const TURN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "budget-not-renewed",
-    summary: "who has used up what a turn has room for is not called when there is room again",
+    summary: "whoever has used up what a turn has room for is not called when there is room again",
     origin: "a timer that was cancelled with the connection before",
     hooks: () => ({
       platform: (platform) =>

@@ -45,7 +45,7 @@ export const TRANSFER_SCENARIOS = [
 
   scenario("handed-over-to-a-laggard", {
     nodes: 3,
-    says: "who is to lead gets what it lacks before it stands",
+    says: "the node that is to lead gets what it lacks before it stands",
     source: "thesis §3.10",
   }, (c) => {
     c.elect(1);
