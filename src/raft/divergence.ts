@@ -16,6 +16,8 @@
  * the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again once it has led,
  * and stopped.
  *
+ * The same holds if the voters that could settle it are gone. The leader waits for them as long as a restart takes.
+ *
  * @module
  */
 import type { AppendEntriesResponse } from "../../packraft/mod.ts";
@@ -26,6 +28,8 @@ import type { NodeId } from "./types.ts";
 
 /** This many answers in a row without a hash are no coincidence: fewer may answer earlier questions. */
 const MAX_UNANSWERED = 16;
+/** How long a leader waits for a silent voter that could say whose state is wrong, in election timeouts. */
+const WITNESS_TIMEOUTS = 10;
 
 /** The entry to ask a follower about, or 0 for none. */
 export function hashIndexFor(leader: Leader, compared: StateComparison): number {
@@ -126,9 +130,17 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
     state.outbox.tell({ kind: "diverged", node: from, index });
   } else if (differing.length >= state.quorum) {
     state.outbox.tell({ kind: "diverged", node: state.id, index });
-  } else if (agree + differing.length === voters.length) {
+  } else if (differing.length > 0 && !mayLearnMore(state, leader, index)) {
     state.outbox.tell({ kind: "disputed", by: differing, index });
   }
+}
+
+/** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
+function mayLearnMore(state: ServerState, leader: Leader, index: number): boolean {
+  const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
+  return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs }]) =>
+    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs
+  );
 }
 
 /**

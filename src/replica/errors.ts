@@ -60,7 +60,7 @@ export class MembersError extends DraftyError {
 }
 
 function wrongSince(index: number): string {
-  return `the state of this node differs from that of the majority since entry ${index}: it must not be read any more`;
+  return `the state of this node differs from the states of a majority since entry ${index}: it must not be read any more`;
 }
 
 function disputedSince(index: number, nodes: readonly number[]): string {

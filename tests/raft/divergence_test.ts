@@ -3,7 +3,7 @@ import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { StateHashes } from "../../src/raft/state_hashes.ts";
 import { TestCluster } from "./cluster.ts";
-import { HEARTBEAT_MS, membersOf, settledLeaderOf, TestServer } from "./harness.ts";
+import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, settledLeaderOf, TestServer } from "./harness.ts";
 import { appendRequest, appendResponse, eventsOf, logOf, sentOf } from "./messages.ts";
 
 /** The hash of a sound state after an entry, and that of one that has gone wrong. */
@@ -145,6 +145,16 @@ Deno.test("a third that does not answer leaves it open who is wrong; when it is 
   cluster.restart(3);
   beat(cluster, 12);
   assertEquals(verdicts(cluster).slice(0, 2), [[1, 2, 9], [2, 2, 9]]);
+});
+
+Deno.test("a third that stays away cannot say who is wrong: the leader does not serve on a state that may be", () => {
+  const cluster = clusterWith(3, 30, { 2: wrongFrom(9) });
+  cluster.crash(3);
+  cluster.wait(9 * ELECTION_MAX_MS);
+  assertEquals(cluster.eventsOf("disputed"), [], "it may be starting again");
+  cluster.wait(2 * ELECTION_MAX_MS);
+  assertEquals(cluster.eventsOf("disputed")[0], [1, { kind: "disputed", by: [2], index: 9 }]);
+  assertEquals(verdicts(cluster), []);
 });
 
 /** Lets followers answer the leader's questions, each from its own state, until `about` is told that it is wrong. */
