@@ -18,9 +18,11 @@ export class MachineError extends DraftyError {
   /** Its name. */
   readonly machine: string;
 
+  /** @param cause what the machine has thrown, if anything */
   constructor(machine: string, problem: string, cause?: unknown) {
+    const thrown = cause === undefined ? "" : `: ${messageOf(cause)}`;
     super(
-      `the state machine "${machine}" ${problem}. Nothing is lost: mend it, and start the node again`,
+      `the state machine "${machine}" ${problem}${thrown}. Nothing is lost: mend it, and start the node again`,
       { cause },
     );
     this.machine = machine;
@@ -48,4 +50,9 @@ export class OutdatedProgramError extends DraftyError {
 export function shownKind(value: unknown): string {
   if (value === undefined || value === null) return "nothing";
   return value instanceof Promise ? "a promise" : `a value of type ${typeof value}`;
+}
+
+/** What a machine has thrown, which need not be an error. */
+export function messageOf(thrown: unknown): string {
+  return thrown instanceof Error ? thrown.message : String(thrown);
 }

@@ -5,7 +5,7 @@
  */
 export { inPages, PAUSE } from "./answer_pages.ts";
 export { digestOf } from "./digests.ts";
-export { MachineError, type MachineErrorCode, OutdatedProgramError, shownKind } from "./errors.ts";
+export { MachineError, type MachineErrorCode, messageOf, OutdatedProgramError, shownKind } from "./errors.ts";
 export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";
 export { OpaqueMachine } from "./opaque_machine.ts";
 export type { LeasedKey, OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";

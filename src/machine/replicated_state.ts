@@ -24,7 +24,7 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
-import { MachineError, OutdatedProgramError, shownKind } from "./errors.ts";
+import { MachineError, messageOf, OutdatedProgramError, shownKind } from "./errors.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
@@ -109,7 +109,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    * same state. Cheap, if the machine's is: it is asked for after every entry.
    */
   get digest(): number {
-    return (this.machine.digest + this.#historyDigest) >>> 0;
+    try {
+      return (this.machine.digest + this.#historyDigest) >>> 0;
+    } catch (error) {
+      throw this.#broken(`failed to give its digest after entry ${this.#lastApplied}`, error);
+    }
   }
 
   /**
@@ -164,7 +168,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       if (commands.length > 1) this.machine.prepare?.(commands);
     } catch (error) {
-      throw this.#broken(`failed to prepare for entry ${from}: ${messageOf(error)}`, error);
+      throw this.#broken(`failed to prepare for entry ${from}`, error);
     }
     return run;
   }
@@ -192,7 +196,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       this.machine.passTime?.({ index, timeMs, elapsedMs });
     } catch (error) {
-      throw this.#broken(`failed when time passed, at entry ${index}: ${messageOf(error)}`, error);
+      throw this.#broken(`failed when time passed, at entry ${index}`, error);
     }
   }
 
@@ -237,7 +241,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       return this.machine.apply(write.command, write);
     } catch (error) {
-      throw this.#broken(`failed at entry ${write.index}: ${messageOf(error)}`, error);
+      throw this.#broken(`failed at entry ${write.index}`, error);
     }
   }
 
@@ -285,7 +289,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       yield* this.machine.capture();
     } catch (error) {
-      throw this.#broken(`failed to capture its state: ${messageOf(error)}`, error);
+      throw this.#broken(`failed to capture its state`, error);
     }
   }
 
@@ -304,8 +308,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       this.machine.restore(source, this.#lastApplied);
       if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
     } catch (error) {
-      this.#forget();
-      this.machine.restore([]);
+      this.#beginAnew();
       const isOurs = error instanceof PackraftError || error instanceof OutdatedProgramError;
       if (isOurs || source.hasFailed) throw error;
       throw malformed(`"${this.machine.name}" cannot read it: ${messageOf(error)}`);
@@ -332,6 +335,15 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#historyDigest = historyDigest;
     this.#time = time;
     this.#configuration = configuration;
+  }
+
+  #beginAnew(): void {
+    this.#forget();
+    try {
+      this.machine.restore([]);
+    } catch (error) {
+      throw this.#broken("failed to restore its first state, from no pages", error);
+    }
   }
 
   #forget(): void {
@@ -368,8 +380,4 @@ function digestWithResult(history: number, result: WriteResult): number {
     case "invalid":
       return mixed(history, 7);
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

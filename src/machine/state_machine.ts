@@ -7,8 +7,8 @@
  * digest of the history and the head of a snapshot.
  *
  * A machine is synchronous. It reads no clock, file or socket, and draws no random numbers, because whatever it does
- * not learn from its commands differs from node to node. `checkStateMachine` (`src/testing`) holds any machine to all
- * that is said here.
+ * not learn from its commands differs from node to node. `checkStateMachine` (`src/testing`) tests a machine against
+ * most of what is said here; `docs/machines.md` lists what it cannot see.
  *
  * @module
  */

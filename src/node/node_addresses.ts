@@ -4,6 +4,7 @@
  * @module
  */
 import { isAnyAddress, isSameAddress, shownAddress } from "../addresses/mod.ts";
+import { MAX_NODE_ID } from "../config/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { FileSystem } from "../storage/file_system.ts";
 import { UnknownNodeError } from "./errors.ts";
@@ -23,6 +24,7 @@ export function knownAddresses(
   files: Pick<FileSystem, "kindOf">,
 ): NodeAddresses | undefined {
   const { address, config, members, node, dataDirectory } = options;
+  if (!Number.isInteger(node) || node < 1 || node > MAX_NODE_ID) notAMember(options);
   const configured = config.nodes.find((member) => member.id === node);
   const known = configured ?? members?.members.find((member) => member.id === node);
   if (address !== undefined) {

@@ -5,9 +5,9 @@
  * @module
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
-import type { ReplicatedState } from "../machine/mod.ts";
+import { messageOf, type ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
-import { levelIsRising, needsHigherLevel, notLeader, unknownCommand } from "./responses.ts";
+import { levelIsRising, needsHigherLevel, notLeader, refusedByMachine, unknownCommand } from "./responses.ts";
 
 /** The answer to a command that must not be proposed; undefined if it may be. */
 export function refusalOfCommand(
@@ -15,7 +15,13 @@ export function refusalOfCommand(
   { machine, programName, levels: known }: Pick<ReplicatedState, "machine" | "programName" | "levels">,
   raft: RaftServer,
 ): ClientResponse | undefined {
-  const level = machine.levelOf?.(command) ?? 0;
+  let level: number;
+  try {
+    level = machine.levelOf?.(command) ?? 0;
+  } catch (error) {
+    // The bytes are not in the log yet. To end here would let any client end each leader in turn.
+    return refusedByMachine(`levelOf() of the state machine "${machine.name}" failed: ${messageOf(error)}`);
+  }
   if (level <= Math.min(known.length, raft.committedConfiguration.levels?.length ?? 0)) return undefined;
   const { leader, configuration } = raft.view();
   // The leader may know more. The command must not wait in the queue here: this server may lead by the next flush.

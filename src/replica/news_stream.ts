@@ -5,9 +5,9 @@
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
-import type { ReplicatedState, StateMachine, Subscription } from "../machine/mod.ts";
+import { MachineError, type ReplicatedState, type StateMachine, type Subscription } from "../machine/mod.ts";
 
-import { badQuestion, unwatchable } from "./responses.ts";
+import { refusedByMachine, unwatchable } from "./responses.ts";
 
 /** About how many bytes of news one response carries. */
 const RESPONSE_BYTES = 64 * 1024;
@@ -21,7 +21,7 @@ export function newsFor(state: ReplicatedState, question: Uint8Array): NewsStrea
   try {
     return new NewsStream(state, question);
   } catch (error) {
-    return badQuestion(error);
+    return refusedByMachine(error);
   }
 }
 
@@ -72,7 +72,7 @@ export class NewsStream {
     let isDrained = false;
     this.#isLooking = false;
     while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
-      const next = this.#subscription.next();
+      const next = this.#next();
       if (next === undefined) isDrained = true;
       else if (next.length === 0) this.#isLooking = true;
       else {
@@ -91,6 +91,14 @@ export class NewsStream {
     this.#subscription.end();
     this.#isOver = true;
     return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
+  }
+
+  #next(): Uint8Array | undefined {
+    try {
+      return this.#subscription.next();
+    } catch (error) {
+      throw new MachineError(this.#state.machineName, "failed to give the news of a subscription", error);
+    }
   }
 
   #changed(): void {

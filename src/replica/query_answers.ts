@@ -5,7 +5,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import type { Seen, StateMachine } from "../machine/mod.ts";
-import { answerPages, badQuestion } from "./responses.ts";
+import { answerPages, refusedByMachine } from "./responses.ts";
 
 /** Longer answers are read only when they can be sent, so that thousands of them are never in memory at once. */
 const ANSWERED_AT_ONCE_BYTES = 4 * 1024;
@@ -24,7 +24,7 @@ export function answersTo(
     if (sizeBytes > ANSWERED_AT_ONCE_BYTES) return answersLater(answers, () => moment);
     return [...answerPages(answers, moment)];
   } catch (error) {
-    return [badQuestion(error)];
+    return [refusedByMachine(error)];
   }
 }
 
@@ -33,6 +33,6 @@ function* answersLater(answers: Iterable<Uint8Array>, seen: () => Seen): Generat
   try {
     yield* answerPages(answers, seen());
   } catch (error) {
-    yield badQuestion(error);
+    yield refusedByMachine(error);
   }
 }

@@ -12,7 +12,14 @@ import {
   pairBytesOf,
   type PutManyRequest,
 } from "../../packraft/mod.ts";
-import { inPages, PAUSE, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
+import {
+  inPages,
+  messageOf,
+  PAUSE,
+  type ReplicatedState,
+  type Seen,
+  type WriteResult,
+} from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
 
 /** How long a client should wait before it asks again, where waiting helps. */
@@ -275,10 +282,9 @@ function checkedLength(answer: Uint8Array): number | undefined {
   throw new RangeError(`the state machine gave an answer of ${length} B; ${MAX_ANSWER_BYTES} are allowed`);
 }
 
-/** The state machine has thrown: it says what is wrong with the question. */
-export function badQuestion(problem: unknown): ClientResponse {
-  const text = problem instanceof Error ? problem.message : String(problem);
-  return error("badRequest", "notDone", 0, text.slice(0, MAX_ERROR_TEXT_BYTES / 4));
+/** The state machine has thrown: it says what is wrong with the bytes of the client. */
+export function refusedByMachine(problem: unknown): ClientResponse {
+  return error("badRequest", "notDone", 0, messageOf(problem).slice(0, MAX_ERROR_TEXT_BYTES / 4));
 }
 
 /** Not every machine tells what happens in it. */

@@ -1,11 +1,11 @@
 /** A node with a state machine of somebody else's, who may ask for much, leave early, and make mistakes. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { DraftyClient, OutcomeUnknownError } from "../../src/client/mod.ts";
+import { DraftyClient, OutcomeUnknownError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
-import type { RunningNode } from "../../src/node/mod.ts";
-import type { StateMachine } from "../../src/machine/mod.ts";
+import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
+import { MachineError, type StateMachine } from "../../src/machine/mod.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 
 const ANSWER = new Uint8Array(64 * 1024);
@@ -134,3 +134,64 @@ testOnLoopback(
     assertEquals([...(await fixture.client.submit("1")).result], [3]);
   },
 );
+
+function fail(): never {
+  throw new Error("oh");
+}
+
+testOnLoopback("a machine that cannot restore its first state is named as broken", async () => {
+  await using fixture = new Fixture();
+  const machine = Object.assign(new Endless(), { restore: fail });
+  await assertRejects(
+    () => fixture.start(machine),
+    MachineError,
+    "failed to restore its first state, from no pages: oh",
+  );
+});
+
+testOnLoopback("a machine whose subscription throws is named as broken", async () => {
+  await using fixture = new Fixture();
+  const node = await fixture.start(
+    Object.assign(new Endless(), { subscribe: () => ({ next: fail, end() {} }) }),
+  );
+  await fixture.client.submit("1");
+  await assertRejects(() => Array.fromAsync(fixture.client.subscribe("", { timeoutMs: 1_000 })));
+  const { error, reason } = await node.ended;
+  assertEquals(error?.code, "brokenMachine");
+  assertMatch(reason, /"endless" failed to give the news of a subscription: oh\./);
+});
+
+testOnLoopback("a machine whose digest throws is named as broken", async () => {
+  await using fixture = new Fixture();
+  const node = await fixture.start(Object.defineProperty(new Endless(), "digest", { get: fail, set() {} }));
+  const { error, reason } = await node.ended;
+  assertEquals(error?.code, "brokenMachine");
+  assertMatch(reason, /"endless" failed to give its digest after entry 1: oh\./);
+});
+
+testOnLoopback("a command at which levelOf throws is refused, and the node goes on", async () => {
+  await using fixture = new Fixture();
+  await fixture.start(
+    Object.assign(new Endless(), { levelOf: ({ length }: Uint8Array) => length > 1 ? fail() : 0 }),
+  );
+  await assertRejects(
+    () => fixture.client.submit("12"),
+    RequestError,
+    'levelOf() of the state machine "endless" failed: oh',
+  );
+  assertEquals([...(await fixture.client.submit("1")).result], [1]);
+});
+
+testOnLoopback("an id that no node can have is refused, also where the directory exists", async () => {
+  const config = parseClusterConfig(
+    `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
+    "the test",
+  );
+  const dataDirectory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
+  await assertRejects(
+    () => startNode({ config, node: NaN, dataDirectory }),
+    UnknownNodeError,
+    "there is no node NaN",
+  );
+  Deno.removeSync(dataDirectory); // which throws unless it is still empty
+});
