@@ -42,8 +42,10 @@ export { Fifo } from "./fifo.ts";
 export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
 export { FEATURE_LEVELS } from "./feature_levels.ts";
 export {
+  encodeMachineName,
   encodeTimeStamp,
   encodeTraceParent,
+  machineNameIn,
   type TimeStamp,
   timeStampIn,
   type TraceParent,

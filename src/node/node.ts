@@ -5,14 +5,14 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
-import { appendPacket, ByteWriter } from "../../packraft/mod.ts";
+import { appendPacket, ByteWriter, encodeMachineName, KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../access/mod.ts";
 import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { NodeInside } from "../metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import { Replica, type ReplicaEvent, sentenceOfEvent } from "../replica/mod.ts";
-import { type Cluster, STRANGER_NOTICE, Strangers } from "../replica/strangers.ts";
+import { type Cluster, isSameCluster, machineOf, STRANGER_NOTICE, Strangers } from "../replica/strangers.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import { type ClientAsker, ClientListener } from "./client_listener.ts";
 import { ConsoleDoor } from "./console_door.ts";
@@ -21,7 +21,13 @@ import { LuidSource } from "./luids.ts";
 import { memorySharesOf } from "./memory_shares.ts";
 import { openDirectory, storeOf } from "./node_beginning.ts";
 import { insideOf } from "./node_inside.ts";
-import { hopeless, inAnotherCluster, pinnedToAnother, runsElsewhere } from "./node_end.ts";
+import {
+  hopeless,
+  inAnotherCluster,
+  pinnedToAnother,
+  runsElsewhere,
+  withAnotherMachine,
+} from "./node_end.ts";
 import { NodeEnding } from "./node_ending.ts";
 import type { BareNodeOptions } from "./node_options.ts";
 import type { MakeReplica, NodeParts } from "./node_parts.ts";
@@ -69,6 +75,8 @@ export class Node {
   readonly #sightings: Sightings;
   readonly #consoleDoor: ConsoleDoor | undefined;
   readonly #strangers = new Strangers();
+  /** Names the state machine in each envelope, unless it is the key-value store. */
+  readonly #machineHeader: Uint8Array | undefined;
   #isPinChecked = false;
   #isStarted = false;
 
@@ -107,6 +115,7 @@ export class Node {
       closeDirectory: () => this.#directory.close(),
     });
     const store = parts.store ?? storeOf(options, platform);
+    if (store.machineName !== KEY_VALUE_NAME) this.#machineHeader = encodeMachineName(store.machineName);
     const open = () => openDirectory(options, platform, store);
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
@@ -141,6 +150,7 @@ export class Node {
     this.#peerListener = new PeerListener({
       ...shared,
       node: options.node,
+      machine: store.machineName,
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveStranger: (envelope, message) => this.#receiveStranger(envelope, message),
     });
@@ -217,7 +227,11 @@ export class Node {
       hasLeader: leader !== 0,
     });
     if (theirs !== undefined) {
-      return this.#ending.fail(inAnotherCluster(this.#options, this.#cluster, theirs));
+      return this.#ending.fail(
+        isSameCluster(theirs, this.#cluster)
+          ? withAnotherMachine(this.#options, this.#replica.store.machineName, machineOf(envelope))
+          : inAnotherCluster(this.#options, this.#cluster, theirs),
+      );
     }
     if (!this.#strangers.mayTell(message, this.#platform.now())) return;
     const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
@@ -262,11 +276,17 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: this.#parts.outgoing?.headers,
+      headers: this.#headers,
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
     return this.#frame.view();
+  }
+
+  get #headers(): Uint8Array | undefined {
+    const machine = this.#machineHeader;
+    const more = this.#parts.outgoing?.headers;
+    return machine === undefined || more === undefined ? machine ?? more : Uint8Array.of(...machine, ...more);
   }
 
   get #cluster(): Cluster {

@@ -51,6 +51,17 @@ export function inAnotherCluster(
   );
 }
 
+/** The error of a node whose members run another state machine. */
+export function withAnotherMachine({ node, dataDirectory }: NodeOptions, own: string, theirs: string): Error {
+  return new IdentityError(
+    `node ${node} runs the state machine "${own}", and the other nodes ${
+      JSON.stringify(theirs)
+    }; start it with the ` +
+      `program that they run, and with another data directory than ${dataDirectory}, which is for "${own}"`,
+    "foreignCluster",
+  );
+}
+
 /** The error of a node whose configuration asks for another cluster. */
 export function pinnedToAnother({ config, dataDirectory }: NodeOptions, own: Cluster): Error {
   return new IdentityError(

@@ -21,7 +21,7 @@ import {
 } from "../../packraft/mod.ts";
 import type { Limits } from "../config/limits.ts";
 import type { ShareReport } from "../metrics/mod.ts";
-import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
+import { type Cluster, isSameCluster, machineOf, nameOfCluster } from "../replica/strangers.ts";
 import { isFromHere, isLoopback } from "./addresses.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
 import type { TroubleLog } from "./trouble_log.ts";
@@ -52,6 +52,8 @@ export interface PeerListenerOptions {
   /** The cluster of this node, as far as it is known. */
   readonly cluster: () => Cluster;
   readonly node: number;
+  /** The name of its state machine. */
+  readonly machine: string;
   /** Whose certificates count here. */
   readonly trust: Trust;
   readonly luids: LuidSource;
@@ -64,7 +66,7 @@ export interface PeerListenerOptions {
   readonly shares: MemoryShares;
   readonly limits: Limits;
   readonly receive: (envelope: PeerEnvelope, message: PeerMessage) => void;
-  /** Called when a node of another cluster takes this node for one of its own. */
+  /** Called when a node of another cluster, or with another state machine, takes this node for one of its own. */
   readonly receiveStranger: (envelope: PeerEnvelope, message: PeerMessage) => void;
 }
 
@@ -177,7 +179,7 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamUser
 
   handle(packet: Packet): boolean {
     if (packet.family !== "peer") return true; // the reader accepts no other
-    const { node, receive, receiveStranger } = this.#options;
+    const { node, machine, receive, receiveStranger } = this.#options;
     const { message } = packet;
     const { from } = packet.envelope;
     if (this.#certified !== undefined && from !== this.#certified) {
@@ -186,12 +188,13 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamUser
     }
     const cluster = this.#options.cluster();
     const envelope = answerable(packet.envelope, cluster, this.stream);
-    const problem = identityProblemOf(envelope, cluster, node);
+    const strangeness = strangenessOf(envelope, cluster, machine);
+    const problem = strangeness ?? addressProblemOf(envelope, node);
     if (problem === undefined) {
       receive(envelope, message);
       return true;
     }
-    if (!isSameCluster(envelope, cluster)) receiveStranger(envelope, message);
+    if (strangeness !== undefined) receiveStranger(envelope, message);
     this.#say("identity", `identity: ${problem}`);
     this.close();
     return false;
@@ -227,12 +230,22 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamUser
   }
 }
 
-/** The reason why node `node` of `cluster` must not take a message. */
-function identityProblemOf(envelope: PeerEnvelope, cluster: Cluster, node: number): string | undefined {
+/** The reason why the sender is no node of this cluster. */
+function strangenessOf(envelope: PeerEnvelope, cluster: Cluster, machine: string): string | undefined {
   if (!isSameCluster(envelope, cluster)) {
     return `message of ${nameOfCluster(envelope)}, this is ${nameOfCluster(cluster)}; ` +
       "is a node or a directory in the wrong place?";
   }
+  const theirs = machineOf(envelope);
+  if (theirs === machine) return undefined;
+  return `node ${envelope.from} runs the state machine ${
+    JSON.stringify(theirs)
+  }, and this node "${machine}"; ` +
+    "was one of them started with the wrong program?";
+}
+
+/** The reason why node `node` must not take a message of its own cluster. */
+function addressProblemOf(envelope: PeerEnvelope, node: number): string | undefined {
   if (envelope.to !== node) {
     return `message for node ${envelope.to}, this is node ${node}; are addresses swapped?`;
   }

@@ -5,13 +5,15 @@
  * configuration, or puts a directory where another one was. Only the uid that each cluster was born with tells them
  * apart. A message of another cluster changes nothing here. Its sender is told so, because nobody else would tell it.
  *
+ * A node that runs another state machine is a stranger too: it would make another state of the same log.
+ *
  * Then both sides see a stranger. A node that has a majority of its own cluster goes on. A node is in the wrong place
  * if it finds strangers at the addresses of most of its own voters. Then it ends. Where it is half against half, nobody
  * can tell who is wrong: both sides refuse each other, say so, and stay.
  *
  * @module
  */
-import type { PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
+import { KEY_VALUE_NAME, machineNameIn, type PeerEnvelope, type PeerMessage } from "../../packraft/mod.ts";
 
 /** How often this node tells strangers that they belong to another cluster. */
 const TELL_EVERY_MS = 100;
@@ -25,6 +27,11 @@ export type Cluster = Pick<PeerEnvelope, "clusterId" | "clusterUid">;
 export function isSameCluster(a: Cluster, b: Cluster): boolean {
   return a.clusterId === b.clusterId &&
     (a.clusterUid === b.clusterUid || a.clusterUid === "" || b.clusterUid === "");
+}
+
+/** The name of the state machine that the sender runs. Nodes of the key-value store save the bytes. */
+export function machineOf({ headers }: Pick<PeerEnvelope, "headers">): string {
+  return (headers && machineNameIn(headers)) ?? KEY_VALUE_NAME;
 }
 
 /** `cluster "drafty" (uid 0f…)`. */
@@ -58,6 +65,7 @@ export class Strangers {
     const left = voters.filter((voter) => !this.#strangers.has(voter)).length;
     return hasLeader || 2 * left >= voters.length ? undefined : cluster;
   }
+
   /**
    * Whether to tell the sender of this message now. Not too often; and never in answer to a notice, or two nodes would
    * go on for ever.

@@ -27,6 +27,7 @@ class Fixture implements AsyncDisposable {
     this.#listener = new PeerListener({
       cluster: () => ({ clusterId: "home", clusterUid: "0".repeat(32) }),
       node: 1,
+      machine: "key-value",
       trust: { clusterId: "home", tls: undefined },
       onShortage: () => {},
       luids: new LuidSource(),

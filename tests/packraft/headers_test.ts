@@ -1,6 +1,14 @@
 /** What headers say of the trace that a message belongs to, and that nonsense says nothing. */
 import { assertEquals } from "@std/assert";
-import { encodeTimeStamp, encodeTraceParent, timeStampIn, traceParentIn } from "../../packraft/mod.ts";
+import {
+  encodeMachineName,
+  encodeTimeStamp,
+  encodeTraceParent,
+  machineNameIn,
+  MAX_HEADERS_BYTES,
+  timeStampIn,
+  traceParentIn,
+} from "../../packraft/mod.ts";
 
 const PARENT = { traceId: "0123456789abcdef0123456789abcdef", spanId: "fedcba9876543210" };
 
@@ -18,4 +26,15 @@ Deno.test("headers that are too short, or that say less than a trace takes, tell
     assertEquals(traceParentIn(whole.subarray(0, length)), undefined);
   }
   assertEquals(traceParentIn(Uint8Array.of(2, 3, ...whole.subarray(2))), undefined);
+});
+
+Deno.test("the name of a state machine is found among other headers, and its bytes are as specified", () => {
+  const machine = encodeMachineName("counter");
+  assertEquals(machine.toHex(), "0308" + "07636f756e746572");
+  const parent = { traceId: "ab".repeat(16), spanId: "cd".repeat(8) };
+  const trace = encodeTraceParent(parent);
+  const longest = Uint8Array.of(...encodeMachineName("é".repeat(32)), ...trace);
+  assertEquals([machineNameIn(longest), traceParentIn(longest)], ["é".repeat(32), parent]);
+  assertEquals(longest.length <= MAX_HEADERS_BYTES, true);
+  assertEquals([machineNameIn(trace), machineNameIn(machine.subarray(0, 5))], [undefined, undefined]);
 });

@@ -37,6 +37,7 @@ class Meeting implements AsyncDisposable {
     this.#listener = new PeerListener({
       cluster: () => ({ clusterId: CLUSTER, clusterUid: "0".repeat(32) }),
       node: 1,
+      machine: "key-value",
       trust,
       onShortage: () => {},
       luids: new LuidSource(),

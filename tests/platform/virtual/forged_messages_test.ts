@@ -44,6 +44,7 @@ function heard(hasTls: boolean): string[] {
   const listener = new PeerListener({
     cluster: () => ({ clusterId: CLUSTER, clusterUid: "" }),
     node: 1,
+    machine: "key-value",
     trust: { clusterId: CLUSTER, tls: hasTls ? { ca: "", isOptional: false } : undefined },
     limits: DEFAULT_LIMITS,
     luids: new LuidSource(),
