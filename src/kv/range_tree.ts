@@ -2,7 +2,8 @@
  * Ranges of keys, found by a key that lies in them: an interval tree.
  *
  * It is an AVL tree in the order of the ranges' first keys. Each node also knows how far the ranges beneath it reach, so
- * a search leaves out every subtree that ends before the key. A range takes one node, however the ranges overlap. Strangers
+ * a search leaves out every subtree that ends before the key. And it knows how far all of them reach, so a thousand
+ * watchers of one prefix are found without a comparison for each. A range takes one node, however the ranges overlap. Strangers
  * choose them, so neither memory nor depth may depend on their luck.
  *
  * @module
@@ -23,8 +24,9 @@ export interface RangeNode<Value> extends KeyRange {
   left: Subtree<Value>;
   right: Subtree<Value>;
   height: number;
-  /** The greatest `before` of this node and of all beneath it. */
-  reach: Uint8Array;
+  /** The greatest and the least `before` of this node and of all beneath it. */
+  lastEnd: Uint8Array;
+  firstEnd: Uint8Array;
 }
 
 type Subtree<Value> = RangeNode<Value> | undefined;
@@ -39,7 +41,17 @@ export class RangeTree<Value> {
 
   add({ from, before }: KeyRange, value: Value): RangeNode<Value> {
     const number = this.#addedCount++;
-    const node = { from, before, value, number, left: undefined, right: undefined, height: 1, reach: before };
+    const node = {
+      from,
+      before,
+      value,
+      number,
+      left: undefined,
+      right: undefined,
+      height: 1,
+      lastEnd: before,
+      firstEnd: before,
+    };
     this.#root = withNode(this.#root, node);
     return node;
   }
@@ -50,7 +62,7 @@ export class RangeTree<Value> {
 
   /** Visits the value of each range that has this key. `visit` must not change the tree. */
   forEachAt(key: Uint8Array, visit: (value: Value) => void): void {
-    visitAt(this.#root, key, visit);
+    visitAt(this.#root, key, false, visit);
   }
 
   /** Visits the value of each range. `visit` must not change the tree. */
@@ -59,12 +71,24 @@ export class RangeTree<Value> {
   }
 }
 
-function visitAt<Value>(node: Subtree<Value>, key: Uint8Array, visit: (value: Value) => void): void {
-  if (node === undefined || (node.reach.length > 0 && compareBytes(node.reach, key) <= 0)) return;
-  visitAt(node.left, key, visit);
-  if (compareBytes(key, node.from) < 0) return;
-  if (node.before.length === 0 || compareBytes(key, node.before) < 0) visit(node.value);
-  visitAt(node.right, key, visit);
+/** @param haveAllBegun whether it is known that no range of the subtree begins after the key */
+function visitAt<Value>(
+  node: Subtree<Value>,
+  key: Uint8Array,
+  haveAllBegun: boolean,
+  visit: (value: Value) => void,
+): void {
+  if (node === undefined || !isBeforeEnd(key, node.lastEnd)) return;
+  if (haveAllBegun && isBeforeEnd(key, node.firstEnd)) return visitAll(node, visit);
+  const hasBegun = haveAllBegun || compareBytes(node.from, key) <= 0;
+  visitAt(node.left, key, hasBegun, visit);
+  if (!hasBegun) return;
+  if (isBeforeEnd(key, node.before)) visit(node.value);
+  visitAt(node.right, key, haveAllBegun, visit);
+}
+
+function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
+  return end.length === 0 || compareBytes(key, end) < 0;
 }
 
 function visitAll<Value>(node: Subtree<Value>, visit: (value: Value) => void): void {
@@ -132,11 +156,16 @@ function rotatedLeft<Value>(node: RangeNode<Value>, right: RangeNode<Value>): Ra
   return measured(right);
 }
 
-/** Works out the height and the reach of a node whose subtrees have changed. */
+/** Works out the height and the ends of a node whose subtrees have changed. */
 function measured<Value>(node: RangeNode<Value>): RangeNode<Value> {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
-  node.reach = furtherOf(furtherOf(node.before, left), right);
+  node.lastEnd = node.firstEnd = node.before;
+  for (const child of [left, right]) {
+    if (child === undefined) continue;
+    if (endsEarlier(node.lastEnd, child.lastEnd)) node.lastEnd = child.lastEnd;
+    if (endsEarlier(child.firstEnd, node.firstEnd)) node.firstEnd = child.firstEnd;
+  }
   return node;
 }
 
@@ -144,7 +173,19 @@ function heightOf<Value>(node: Subtree<Value>): number {
   return node?.height ?? 0;
 }
 
-function furtherOf<Value>(reach: Uint8Array, node: Subtree<Value>): Uint8Array {
-  if (node === undefined || reach.length === 0) return reach;
-  return node.reach.length === 0 || compareBytes(node.reach, reach) > 0 ? node.reach : reach;
+function endsEarlier(end: Uint8Array, other: Uint8Array): boolean {
+  return end.length > 0 && isBeforeEnd(end, other);
+}
+
+/** The same keys in ranges that do not overlap, so that a tree finds their value once for a key. */
+export function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
+  const apart: KeyRange[] = [];
+  for (const range of ranges.toSorted((a, b) => compareBytes(a.from, b.from))) {
+    const last = apart.at(-1);
+    if (last === undefined || !isBeforeEnd(range.from, last.before)) apart.push(range);
+    else if (endsEarlier(last.before, range.before)) {
+      apart[apart.length - 1] = { ...last, before: range.before };
+    }
+  }
+  return apart;
 }

@@ -10,7 +10,7 @@ import { type Change, ChangeLog, DROPPED } from "./change_log.ts";
 import { keyHash } from "./key_index.ts";
 import { NewsWriter } from "./news_writer.ts";
 import { keyIn } from "./pair_records.ts";
-import type { KeyRange, RangeNode } from "./range_tree.ts";
+import { disjoint, type KeyRange, type RangeNode } from "./range_tree.ts";
 import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
 
 /** How many changes that do not concern a watcher are skipped in one step. */
@@ -132,7 +132,7 @@ const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 
 /** A watch that names nothing is for all keys. */
 function rangesOf({ keys, ranges }: Watch): readonly KeyRange[] {
-  return keys.length + ranges.length === 0 ? [ALL] : ranges.filter(isRange);
+  return keys.length + ranges.length === 0 ? [ALL] : disjoint(ranges.filter(isRange));
 }
 
 class StoreWatcher implements Watcher, Subscription {

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { isBetween } from "../../packraft/byte_order.ts";
-import { type RangeNode, RangeTree } from "../../src/kv/range_tree.ts";
+import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../src/kv/range_tree.ts";
 
 /** Few and short, so that bounds are often equal, and often empty. */
 const anyKey = fc.uint8Array({ maxLength: 2, max: 3 });
@@ -26,6 +26,17 @@ Deno.test("a key is found in exactly those ranges that have it, while ranges com
       assertEquals(all.sort((a, b) => a - b), nodes.map(({ value }) => value));
       assertEquals(tree.isEmpty, nodes.length === 0);
     }
+  }));
+});
+
+Deno.test("disjoint() keeps every key of the ranges, in exactly one", () => {
+  const anyRange = fc.record({ from: anyKey, before: anyKey }).filter(({ from, before }) =>
+    isBetween(from, from, before)
+  );
+  fc.assert(fc.property(fc.array(anyRange), anyKey, (ranges, key) => {
+    const countIn = (some: readonly KeyRange[]) =>
+      some.filter(({ from, before }) => isBetween(key, from, before)).length;
+    assertEquals(countIn(disjoint(ranges)), Math.min(1, countIn(ranges)));
   }));
 });
 
