@@ -40,7 +40,7 @@ class Visit implements Listener, Switches {
   hear(line: string): void {
     if (this.#news.length < MAX_LINES) {
       const isLong = line.length > MAX_LINE_CHARACTERS;
-      this.#news.push(isLong ? `${line.slice(0, MAX_LINE_CHARACTERS)}…` : line);
+      this.#news.push(isLong ? `${line.slice(0, MAX_LINE_CHARACTERS).toWellFormed()}…` : line);
     } else {
       this.#missed++;
       this.#missedMuch();

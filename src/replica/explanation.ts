@@ -94,5 +94,5 @@ function votesOf({ part, configuration, id: self }: RaftView): VoteReport[] {
 /** Reasons are short; but one with a long host name in it must not make the answer fail. */
 function cut(text: string): string {
   const isShort = new TextEncoder().encode(text).length <= MAX_REASON_BYTES;
-  return isShort ? text : `${text.slice(0, MAX_REASON_BYTES / 4)}…`;
+  return isShort ? text : `${text.slice(0, MAX_REASON_BYTES / 4).toWellFormed()}…`;
 }

@@ -284,7 +284,13 @@ function checkedLength(answer: Uint8Array): number | undefined {
 
 /** The state machine has thrown: it says what is wrong with the bytes of the client. */
 export function refusedByMachine(problem: unknown): ClientResponse {
-  return error("badRequest", "notDone", 0, messageOf(problem).slice(0, MAX_ERROR_TEXT_BYTES / 4));
+  // The cut may split a character. Half of one cannot be encoded, and that would end the node.
+  return error(
+    "badRequest",
+    "notDone",
+    0,
+    messageOf(problem).slice(0, MAX_ERROR_TEXT_BYTES / 4).toWellFormed(),
+  );
 }
 
 /** Not every machine tells what happens in it. */
