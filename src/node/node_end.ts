@@ -54,10 +54,9 @@ export function inAnotherCluster(
 /** The error of a node whose members run another state machine. */
 export function withAnotherMachine({ node, dataDirectory }: NodeOptions, own: string, theirs: string): Error {
   return new IdentityError(
-    `node ${node} runs the state machine "${own}", and the other nodes ${
-      JSON.stringify(theirs)
-    }; start it with the ` +
-      `program that they run, and with another data directory than ${dataDirectory}, which is for "${own}"`,
+    `node ${node} runs the state machine "${own}", and most voters ${JSON.stringify(theirs)}; ` +
+      `start all nodes with the cluster's program. ${dataDirectory} is only for "${own}": ` +
+      "keep it, as what it holds may be nowhere else",
     "foreignCluster",
   );
 }

@@ -32,6 +32,8 @@ function isWatchable(state: ReplicatedState): state is ReplicatedState<Watchable
 export class NewsStream {
   /** Called when there is something to take after there was nothing. It must not call back. */
   onNews: () => void = () => {};
+  /** About how much memory the machine holds for it, besides its question. */
+  readonly sizeBytes: number;
   readonly #state: ReplicatedState;
   readonly #subscription: Subscription;
   #isNew = true;
@@ -43,11 +45,8 @@ export class NewsStream {
   constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array) {
     this.#state = state;
     this.#subscription = state.machine.subscribe(question, () => this.#changed());
-  }
-
-  /** About how much memory the machine holds for it, besides its question. */
-  get sizeBytes(): number {
-    return this.#subscription.sizeBytes ?? 0;
+    const { sizeBytes = 0 } = this.#subscription;
+    this.sizeBytes = sizeBytes > 0 ? sizeBytes : 0; // one NaN would spoil the node's account for good
   }
 
   /** Whether there is something to take. */
@@ -66,13 +65,21 @@ export class NewsStream {
 
   /** What has happened and was not told yet. That may be nothing: even so it is worth a response now and then. */
   take(): ClientResponseOf<"SubscribeResponse"> {
+    try {
+      return this.#take();
+    } catch (error) {
+      throw new MachineError(this.#state.machineName, "failed to give the news of a subscription", error);
+    }
+  }
+
+  #take(): ClientResponseOf<"SubscribeResponse"> {
     this.#isNew = false;
     const news: Uint8Array[] = [];
     let sizeBytes = 0;
     let isDrained = false;
     this.#isLooking = false;
     while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
-      const next = this.#next();
+      const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
       else if (next.length === 0) this.#isLooking = true;
       else {
@@ -88,17 +95,13 @@ export class NewsStream {
 
   /** Nobody wants to know any more. */
   end(): ClientResponseOf<"SubscribeResponse"> {
-    this.#subscription.end();
+    try {
+      this.#subscription.end();
+    } catch {
+      // This runs while a connection or the node closes, and that must go on. No state and no answer depends on it.
+    }
     this.#isOver = true;
     return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
-  }
-
-  #next(): Uint8Array | undefined {
-    try {
-      return this.#subscription.next();
-    } catch (error) {
-      throw new MachineError(this.#state.machineName, "failed to give the news of a subscription", error);
-    }
   }
 
   #changed(): void {

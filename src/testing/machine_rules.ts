@@ -340,7 +340,8 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
       }
     }
     late.host.applyAll(commands);
-    if (digestOfAll(told) !== digestOfAll(newsOf(late.subscription))) {
+    // A machine may end the subscription of a slow reader instead of keeping all news for it.
+    if (digestOfAll(told) !== digestOfAll(newsOf(late.subscription)) && late.subscription.isOver !== true) {
       return `two subscribers to ${
         shown(question)
       } got different news: one read after each command, one at the end`;

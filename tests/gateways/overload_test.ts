@@ -1,4 +1,4 @@
-/** Deno's client repeats a request after a 503 in silence. So only the node can tell people that it has no room. */
+/** Deno's client repeats a request after a 503, and no call fails. So the node tells its operator that it has no room. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { runtimePlatform } from "../../src/client/mod.ts";
 import { LEAST_MEMORY_BYTES } from "../../src/config/limits.ts";

@@ -41,7 +41,7 @@ testOnLoopback(
       assertEquals([error?.code, await roleOfNew()], ["foreignCluster", "learner"]);
       assertMatch(
         reason,
-        /^node 2 runs the state machine "key-value", and the other nodes "counter"; start it with/,
+        /^node 2 runs the state machine "key-value", and most voters "counter"; .* keep it/,
       );
 
       const machine = new Counter();

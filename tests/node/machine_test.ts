@@ -195,3 +195,24 @@ testOnLoopback("an id that no node can have is refused, also where the directory
   );
   Deno.removeSync(dataDirectory); // which throws unless it is still empty
 });
+
+testOnLoopback(
+  "a machine's long error is cut for the client, also in the middle of a character",
+  async () => {
+    await using fixture = new Fixture();
+    const query = () => {
+      throw new Error(`!${"😀".repeat(400)}`);
+    };
+    await fixture.start(Object.assign(new Endless(), { query }));
+    await assertRejects(() => fixture.client.query(""), RequestError, "!😀");
+  },
+);
+
+testOnLoopback("a subscription that throws at its end does not keep a node from going on", async () => {
+  await using fixture = new Fixture();
+  await fixture.start(
+    Object.assign(new Endless(), { subscribe: () => ({ next: () => undefined, end: fail }) }),
+  );
+  for await (const _ of fixture.client.subscribe("")) break;
+  assertEquals([...(await fixture.client.submit("1")).result], [1]);
+});

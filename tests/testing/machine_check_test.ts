@@ -600,6 +600,29 @@ Deno.test("checkStateMachine() tells restore() the index of the last command tha
   checkStateMachine(() => new Indexed(), { ...SAMPLES, histories: 2 });
 });
 
+Deno.test("checkStateMachine() lets a machine end the subscription of a slow reader", () => {
+  class Impatient extends Texts {
+    override subscribe(question: Uint8Array, changed: () => void): Subscription {
+      const { next, end } = super.subscribe(question, changed);
+      let unread = 0;
+      const count = () => void unread++;
+      this.subscribers.add(count);
+      return {
+        get isOver() {
+          return unread > 1;
+        },
+        next() {
+          if (unread > 1) return undefined;
+          unread = 0;
+          return next();
+        },
+        end,
+      };
+    }
+  }
+  checkStateMachine(() => new Impatient(), { ...SAMPLES, histories: 2 });
+});
+
 Deno.test("checkStateMachine() leaves the samples as they are, whatever the machine writes into", () => {
   class Wiping extends Texts {
     override apply(command: Uint8Array): Uint8Array {

@@ -35,7 +35,7 @@ export interface KvConnectOptions extends VisitorsOptions {
   readonly shares: Pick<MemoryShares, "httpRequestBytes" | "httpAnswerBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
-  /** Hears of each request for which there was no room. Deno's client tells nobody: it asks again, for ever. */
+  /** Hears of each request for which there was no room. Deno's client asks again for ever, so no call fails. */
   readonly onOverload?: (why: string) => void;
 }
 
