@@ -59,6 +59,8 @@ export const MAX_TOKEN_BYTES = 512;
 export const MAX_HOST_BYTES = 255;
 /** The largest TCP port. */
 export const MAX_PORT = 65_535;
+/** The greatest id of a node; the least is 1. */
+export const MAX_NODE_ID = 65_535;
 /** The longest word for what exactly is wrong with a request. */
 export const MAX_REFUSAL_WORD_BYTES = 64;
 /** The longest text of an error. */

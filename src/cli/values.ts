@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { MAX_NODE_ID } from "../../packraft/limits.ts";
 import type { MemberAddress, ServerAddress } from "../client/mod.ts";
 import { UsageError } from "./errors.ts";
 
@@ -15,7 +16,6 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 };
 const MAX_DURATION_MS = 3_600_000;
 const MAX_LIFETIME_MS = 3_650 * 86_400_000;
-const MAX_NODE_NUMBER = 65_535;
 
 /** A whole number from `min` to `max`. */
 export function wholeNumber(option: string, text: string, min: number, max: number): number {
@@ -93,17 +93,17 @@ export function memberAddress(option: string, text: string): MemberAddress {
 /** The id of a member, given as an argument. */
 export function memberId(text: string): number {
   const id = isNodeNumber(text) ? Number(text) : 0;
-  if (id >= 1 && id <= MAX_NODE_NUMBER) return id;
+  if (id >= 1 && id <= MAX_NODE_ID) return id;
   throw new UsageError(
-    `ID ${text} is not the id of a node; give a whole number from 1 to ${MAX_NODE_NUMBER}`,
+    `ID ${text} is not the id of a node; give a whole number from 1 to ${MAX_NODE_ID}`,
   );
 }
 
 /** The id of a node, given as an option. */
 export function nodeNumber(option: string, text: string): number {
   const number = isNodeNumber(text) ? Number(text) : 0;
-  if (number < 1 || number > MAX_NODE_NUMBER) {
-    throw new UsageError(`--${option} ${text} is not a node number; give 1 to ${MAX_NODE_NUMBER}`);
+  if (number < 1 || number > MAX_NODE_ID) {
+    throw new UsageError(`--${option} ${text} is not a node number; give 1 to ${MAX_NODE_ID}`);
   }
   return number;
 }

@@ -8,4 +8,5 @@ export { ConfigError, type ConfigErrorCode, type ConfigPlace } from "./errors.ts
 export { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
 export { DEFAULT_LIMITS, type Limits } from "./limits.ts";
 export { DEFAULT_CONFIG_PATH, defaultClusterConfig, loadClusterConfig } from "./load.ts";
-export { MAX_NODE_ID, MAX_NODES, parseClusterConfig } from "./parse.ts";
+export { MAX_NODE_ID } from "../../packraft/limits.ts";
+export { MAX_NODES, parseClusterConfig } from "./parse.ts";

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { MAX_NODE_ID } from "../../packraft/limits.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import type { Table } from "./fields.ts";
@@ -13,8 +14,6 @@ import { tomlRoot } from "./toml_root.ts";
 
 /** The greatest number of nodes. With each further node, a write has to wait for more of them. */
 export const MAX_NODES = 7;
-/** The greatest id of a node. */
-export const MAX_NODE_ID = 65_535;
 /** A late or lost heartbeat must not start an election, so a timeout has to cover at least this many heartbeats. */
 const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 2.5;
 /** What fits into an envelope and into a redirect. These are limits of packraft; a test compares them. */

@@ -52,7 +52,7 @@ export class KeyValueRequests implements OwnRequests {
     const value = this.#machine.view(request.key);
     return value === undefined || value.length <= READ_AT_ONCE_BYTES
       ? [this.#responseWith(value, seen())]
-      : this.#readLater(request.key, seen);
+      : this.#readLater(request.key.slice(), seen); // a view would keep the keys of all other reads
   }
 
   pairsOfLease(lease: number): Iterable<LeasedKey> {

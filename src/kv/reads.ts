@@ -24,6 +24,8 @@ import type { KeyValueState } from "./state.ts";
 const ANSWER_BYTES = 64 * 1024;
 /** Ranges with fewer pairs are read at once, if they fit into one answer. */
 const READ_AT_ONCE = 1_024;
+/** Longer answers are read only when they can be sent. Else thousands of them could be in memory at once. */
+const SHORT_BYTES = 4 * 1024;
 
 /**
  * The answers to a question about ranges: their pairs, up to the given limits.
@@ -32,21 +34,29 @@ const READ_AT_ONCE = 1_024;
  * state
  */
 export function answersToRead(read: Read, stateNow: () => KeyValueState): Iterable<Uint8Array> {
-  return readAtOnce(read, stateNow()) ?? readLater(read, stateNow);
+  return readAtOnce(read, stateNow(), SHORT_BYTES) ?? readLater(read, stateNow);
 }
 
 /**
- * Reads a few pairs without a capture, which would cost more. Undefined if there are more pairs, or if the number of
- * pairs to skip is unknown.
+ * Reads a few pairs without a capture, which would cost more. Undefined if there are more pairs or more bytes, or if the
+ * number of pairs to skip is unknown.
  */
-function readAtOnce({ space, ranges }: Read, state: KeyValueState): Uint8Array[] | undefined {
+function readAtOnce(
+  { space, ranges }: Read,
+  state: KeyValueState,
+  maxBytes: number,
+): Uint8Array[] | undefined {
   const pairs = state.spaces.get(space)?.pairs;
   if (pairs === undefined) return answersOfNone(ranges);
   const answers: Uint8Array[] = [];
   let left = READ_AT_ONCE;
+  let leftBytes = maxBytes;
   for (const [number, range] of ranges.entries()) {
     if (isForOneKey(range)) {
-      answers.push(answerOfOne(number, range, pairs.seen(range.from, state.now), state.now));
+      const pair = pairs.seen(range.from, state.now);
+      leftBytes -= range.select === "count" ? 0 : pair?.bytes.length ?? 0;
+      if (leftBytes < 0) return undefined;
+      answers.push(answerOfOne(number, range, pair, state.now));
       continue;
     }
     if (state.mayHavePast(pairs)) return undefined;
@@ -58,8 +68,11 @@ function readAtOnce({ space, ranges }: Read, state: KeyValueState): Uint8Array[]
     }
     left -= range.limit === 0 ? count : Math.min(count, range.limit);
     if (left < 0) return undefined;
-    answers.push(...new RangeAnswers(number, range, state.now).of(pairs.walk(part)));
-    if (answers.length > ranges.length) return undefined;
+    for (const answer of new RangeAnswers(number, range, state.now, leftBytes).of(pairs.walk(part))) {
+      leftBytes -= answer.length;
+      if (leftBytes < 0) return undefined;
+      answers.push(answer);
+    }
   }
   return answers;
 }
@@ -95,10 +108,13 @@ function answerOfOne(number: number, { select }: Range, pair: SeenPair | undefin
 }
 
 /** The space is looked up only when the first answer is taken, because it may have been dropped by then. */
-function* readLater({ space, ranges }: Read, stateNow: () => KeyValueState): Generator<Uint8Array> {
+function* readLater(read: Read, stateNow: () => KeyValueState): Generator<Uint8Array> {
   const state = stateNow();
+  const { space, ranges } = read;
   const pairs = state.spaces.get(space)?.pairs;
   if (pairs === undefined) return yield* answersOfNone(ranges);
+  const answers = readAtOnce(read, state, ANSWER_BYTES);
+  if (answers !== undefined) return yield* answers;
   const { now } = state;
   const walks = ranges.map((range) => {
     const count = range.select === "count" ? quickCount(pairs, partOf(range), now) : undefined;
@@ -141,12 +157,14 @@ class RangeAnswers {
   readonly #number: number;
   readonly #range: Range;
   readonly #now: Moment;
+  readonly #answerBytes: number;
   readonly #pairs = new ByteWriter(1_024);
   /** The number of pairs in the writer, and in the range so far. */
   #written = 0;
   #count = 0;
 
-  constructor(number: number, range: Range, now: Moment) {
+  constructor(number: number, range: Range, now: Moment, answerBytes = ANSWER_BYTES) {
+    this.#answerBytes = answerBytes;
     this.#number = number;
     this.#range = range;
     this.#now = now;
@@ -163,7 +181,7 @@ class RangeAnswers {
       hasMore = limit > 0 && this.#count === limit;
       if (hasMore) break;
       this.#count++;
-      if (this.#pairs.length > ANSWER_BYTES) yield this.#finish(false, false);
+      if (this.#pairs.length > this.#answerBytes) yield this.#finish(false, false);
       this.#written++;
       writePair(this.#pairs, pair, select === "pairs", this.#now);
     }

@@ -32,7 +32,10 @@ export const MAX_RESULTS_PER_CLIENT = 1_024;
 
 /** How much all results may take, of all clients together. */
 export const MAX_SESSION_BYTES = 64 * 1024 * 1024;
-/** About what a result takes in memory besides its bytes. */
+/**
+ * What a result counts for besides its bytes. One with bytes of its own takes more, up to three times as much. But this
+ * number is part of the replicated rule: nodes with another one would forget other results.
+ */
 const RESULT_OVERHEAD_BYTES = 128;
 
 /** What became of a write. */

@@ -106,7 +106,8 @@ export interface StateMachine {
   /**
    * The answers to a question, each of at most 1 MiB. The node takes them one at a time, as it has room for them; if it
    * does not want them all, it calls `return`. All of them show the state at the moment at which the first was taken,
-   * whatever is applied in between. Give short answers as an array: they leave at once.
+   * whatever is applied in between. Give short answers as an array: they leave at once. If an array has more than
+   * 4 KiB, the node drops it, and asks again when it has room.
    *
    * It changes nothing. If it throws, the client gets the message of the error, which should say what is wrong.
    */

@@ -46,3 +46,30 @@ export class ByteRoom {
     else this.#waiting.push(run);
   }
 }
+
+/** The part of a room that one kind of holder may have, so that the others always have the rest. */
+export class RoomPart {
+  readonly #room: ByteRoom;
+  readonly #maxBytes: number;
+  #bytes = 0;
+
+  constructor(room: ByteRoom, maxBytes: number) {
+    this.#room = room;
+    this.#maxBytes = maxBytes;
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#bytes + bytes <= this.#maxBytes;
+  }
+
+  /** Counts bytes until the returned function is called, once. */
+  hold(bytes: number): () => void {
+    this.#change(bytes);
+    return () => this.#change(-bytes);
+  }
+
+  #change(bytes: number): void {
+    this.#bytes += bytes;
+    this.#room.change(bytes);
+  }
+}

@@ -36,7 +36,6 @@ export interface SharedWriting {
   /** Counts the memory of answers that exist and that clients have not taken. */
   readonly unread: ByteRoom;
   readonly buffers: AnswerBuffers;
-  /** Long answers take about a kibibyte each before any of them is made. */
   readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
   /** Is told who is in the middle of a long answer. */
   readonly readers?: Pick<LongReaders<ClientConnection>, "add" | "delete">;
@@ -48,6 +47,7 @@ export interface SharedWriting {
 interface LongAnswer {
   readonly transactionId: string;
   readonly responses: Iterator<ClientResponse>;
+  readonly ended: (() => void) | undefined;
 }
 
 export class ClientConnection extends TrackedConnection<ByteStream> {
@@ -114,9 +114,14 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   /**
    * Takes the answer to a request; responses in an array are encoded before this returns. If it returns true, call
    * `write` before the end of this turn: all answers until then share one write.
+   *
+   * @param ended for responses that are no array: called once, when the last is made or the connection has gone
    */
-  answer(transactionId: string, responses: Iterable<ClientResponse>): boolean {
-    if (this.#isGone) return false;
+  answer(transactionId: string, responses: Iterable<ClientResponse>, ended?: () => void): boolean {
+    if (this.#isGone) {
+      ended?.();
+      return false;
+    }
     if (Array.isArray(responses)) {
       for (const message of responses) {
         appendPacket(this.#buffer(), { family: "response", envelope: { transactionId }, message });
@@ -124,7 +129,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
       this.#filled++;
       this.#countUnread();
     } else {
-      this.#longAnswers.push({ transactionId, responses: responses[Symbol.iterator]() });
+      this.#longAnswers.push({ transactionId, responses: responses[Symbol.iterator](), ended });
     }
     return this.#isToWrite();
   }
@@ -132,6 +137,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   /** The size of the answers that wait for the next write. */
   get owedBytes(): number {
     return this.#filling?.length ?? 0;
+  }
+
+  get hasLongAnswers(): boolean {
+    return this.#longAnswers.length > 0;
   }
 
   /** The number of subscriptions. */
@@ -209,7 +218,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (this.#isGone) return;
     this.#isGone = true;
     this.#countUnread();
-    for (const { responses } of this.#longAnswers.splice(0)) responses.return?.();
+    for (const { responses, ended } of this.#longAnswers.splice(0)) {
+      responses.return?.();
+      ended?.();
+    }
     this.#shared.readers?.delete(this);
     this.#subscriptions.close();
     // Not for others to use: the system may still read from the present write.
@@ -292,11 +304,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   #makePieces(): void {
     const buffer = this.#buffer();
     this.#filled += this.#subscriptions.fill(buffer, WRITE_BYTES);
-    for (const { transactionId, responses } of [...this.#longAnswers]) {
+    for (const { transactionId, responses, ended } of [...this.#longAnswers]) {
       while (buffer.length < WRITE_BYTES) {
         const { done, value } = responses.next();
         if (done === true) {
           this.#longAnswers.shift();
+          ended?.();
           this.#shared.readers?.delete(this);
           this.#filled++;
           break;

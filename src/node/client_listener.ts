@@ -17,9 +17,16 @@ import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
 import { AnswerBuffers } from "./answer_buffers.ts";
-import { ByteRoom } from "./byte_room.ts";
+import { ByteRoom, RoomPart } from "./byte_room.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
-import { badRequest, clusterRefusalOf, encryptionRefusalOf, notAllowed, notNow } from "./client_refusals.ts";
+import {
+  badRequest,
+  clusterRefusalOf,
+  encryptionRefusalOf,
+  notAllowed,
+  notNow,
+  tooManyLongAnswers,
+} from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
 import { Conversation } from "./conversation.ts";
 import type { TroubleLog } from "./trouble_log.ts";
@@ -51,8 +58,13 @@ const ANSWER_BYTES = MEMORY_PER_BYTE * 4 * 1024;
 
 /** About how much memory a subscription takes besides its request, and besides what its machine counts. */
 const SUBSCRIPTION_BYTES = 1024;
-/** The part of the memory for requests that subscriptions can take. The rest is always there for requests. */
+/** The same for a long answer that waits for room. */
+const LONG_ANSWER_BYTES = 768;
+/** The parts of the memory for requests that those two can take. The rest is always there for requests. */
 const SUBSCRIBED_PART = 1 / 2;
+const LONG_ANSWERS_PART = 1 / 4;
+/** Each connection gets one long answer to a request of up to this size, whatever others hold. */
+const SMALL_REQUEST_BYTES = 1024;
 
 export interface ClientListenerOptions {
   readonly luids: LuidSource;
@@ -109,8 +121,9 @@ export class ClientListener {
   readonly #table: ConnectionTable<ClientConnection>;
   /** The memory of all requests that have no answer yet. */
   readonly #pending: ByteRoom;
-  /** The part of it that subscriptions have. */
-  #subscribedBytes = 0;
+  /** The parts of it that requests keep for as long as their clients like. */
+  readonly #subscribed: RoomPart;
+  readonly #answering: RoomPart;
   readonly #writing: SharedWriting;
   readonly #reading: SharedReading;
   readonly #shortAnswers: TurnBudget;
@@ -126,6 +139,8 @@ export class ClientListener {
     this.#options = options;
     // When requests arrive faster than the disks can store them, they wait at the clients.
     this.#pending = new ByteRoom(memory.requestBytes, timers);
+    this.#subscribed = new RoomPart(this.#pending, memory.requestBytes * SUBSCRIBED_PART);
+    this.#answering = new RoomPart(this.#pending, memory.requestBytes * LONG_ANSWERS_PART);
     const unread = new ByteRoom(memory.answerBytes, timers);
     const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
     const readers = new LongReaders<ClientConnection>({
@@ -192,38 +207,44 @@ export class ClientListener {
     const { client, transactionId, bytes, isAnswered } = asker;
     if (isAnswered) return;
     asker.isAnswered = true;
-    const answerBytes = this.#answer(client, transactionId, responses);
+    const answerBytes = Array.isArray(responses)
+      ? this.#answer(client, transactionId, responses)
+      : this.#answerLater(asker, responses);
     if (asker.answerBytes > 0) this.#lastReadBytes = answerBytes;
     this.#writing.unread.change(-asker.answerBytes);
     this.#pending.change(-bytes);
   }
 
+  /** A long answer keeps its request until the client has taken the answers before it. */
+  #answerLater({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
+    const keptBytes = bytes + LONG_ANSWER_BYTES;
+    if (this.#answering.hasRoomFor(keptBytes) || (!client.hasLongAnswers && bytes <= SMALL_REQUEST_BYTES)) {
+      return this.#answer(client, transactionId, responses, this.#answering.hold(keptBytes));
+    }
+    this.refusals.add("busy");
+    return this.#answer(client, transactionId, [tooManyLongAnswers()]);
+  }
+
   /** Sends news to the client of a request from now on. */
   tell(asker: ClientAsker, news: NewsStream): void {
     const { client, transactionId } = asker;
-    const ownBytes = SUBSCRIPTION_BYTES + news.sizeBytes;
-    const bytes = asker.bytes + ownBytes;
+    const bytes = asker.bytes + SUBSCRIPTION_BYTES + news.sizeBytes;
     const problem = this.#whyNoMore(client.subscriptionCount, bytes);
     if (problem !== undefined) {
       news.end();
       return this.answer(asker, [notNow(problem)]);
     }
     asker.isAnswered = true;
-    this.#subscribedBytes += bytes;
-    this.#pending.change(ownBytes); // the bytes of its request stay, too
-    client.tell(transactionId, news, () => this.#writeSoon(client), () => {
-      this.#subscribedBytes -= bytes;
-      this.#pending.change(-bytes);
-    });
+    client.tell(transactionId, news, () => this.#writeSoon(client), this.#subscribed.hold(bytes));
+    this.#pending.change(-asker.bytes);
   }
 
   /** Why a client with so many subscriptions cannot have another one of this size. */
   #whyNoMore(count: number, bytes: number): string | undefined {
-    const { limits: { subscriptions }, shares: { requestBytes } } = this.#options;
-    if (count >= subscriptions) {
+    if (count >= this.#options.limits.subscriptions) {
       return `this connection has ${count} subscriptions (limits.subscriptions); end some, or open another connection`;
     }
-    if (this.#subscribedBytes + bytes <= requestBytes * SUBSCRIBED_PART) return undefined;
+    if (this.#subscribed.hasRoomFor(bytes)) return undefined;
     return "the subscriptions of all clients take as much memory as this node has for them (limits.memory_bytes); " +
       "ask another node";
   }
@@ -237,9 +258,14 @@ export class ClientListener {
   }
 
   /** Returns how many bytes of the answer were made now. */
-  #answer(client: ClientConnection, transactionId: string, responses: Iterable<ClientResponse>): number {
+  #answer(
+    client: ClientConnection,
+    transactionId: string,
+    responses: Iterable<ClientResponse>,
+    ended?: () => void,
+  ): number {
     const bytesBefore = client.owedBytes;
-    if (client.answer(transactionId, responses)) this.#writeSoon(client);
+    if (client.answer(transactionId, responses, ended)) this.#writeSoon(client);
     const bytes = client.owedBytes - bytesBefore;
     this.#shortAnswers.spend(bytes);
     return bytes;

@@ -39,6 +39,15 @@ export function notNow(message: string): ClientResponse {
   return refused("notNow", message);
 }
 
+/** About how long slow readers need to make some room. */
+const LONG_ANSWER_RETRY_MS = 100;
+
+export function tooManyLongAnswers(): ClientResponse {
+  const message = "the reads that wait for slow readers take as much memory as this node has for them " +
+    `(limits.memory_bytes); retry after ${LONG_ANSWER_RETRY_MS} ms`;
+  return { ...refused("busy", message), retryAfterMs: LONG_ANSWER_RETRY_MS };
+}
+
 /** Says what is wrong with the bytes. The error concerns the whole connection, so it names no transaction. */
 export function badRequest(error: PackraftError): ClientResponse {
   const message = `${error.code}: ${error.message}`;

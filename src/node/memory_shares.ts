@@ -6,8 +6,7 @@
  * The results that sessions remember are replicated, so their limit is the same on every node. It is taken off first,
  * and the shares are equal parts of the rest.
  *
- * The memory of the connections themselves is limited by their number: each takes about 20 KiB, and a kibibyte for each
- * long answer that waits for room.
+ * The memory of the connections themselves is limited by their number: each takes about 20 KiB.
  *
  * @module
  */

@@ -13,6 +13,7 @@
  */
 import {
   encodePacket,
+  MAX_NODE_ID,
   type Packet,
   PacketReader,
   type PackraftError,
@@ -252,6 +253,8 @@ function addressProblemOf(envelope: PeerEnvelope, node: number): string | undefi
   if (envelope.from === node || envelope.from === 0) {
     return `message from node ${envelope.from}, and this is node ${node}; is a copy of it running?`;
   }
+  // The node notes a few numbers for each sender. Without this bound, made-up ids would fill its memory.
+  if (envelope.from > MAX_NODE_ID) return `message from node ${envelope.from}, and ids end at ${MAX_NODE_ID}`;
   return undefined;
 }
 

@@ -19,13 +19,21 @@ export function answersTo(
   try {
     const answers = machine.query(question);
     if (!Array.isArray(answers)) return answersLater(answers, seen);
-    const moment = seen();
     const sizeBytes = answers.reduce((sum, { length }) => sum + length, 0);
-    if (sizeBytes > ANSWERED_AT_ONCE_BYTES) return answersLater(answers, () => moment);
-    return [...answerPages(answers, moment)];
+    if (sizeBytes > ANSWERED_AT_ONCE_BYTES) return askedAgain(question, machine, seen);
+    return [...answerPages(answers, seen())];
   } catch (error) {
     return [refusedByMachine(error)];
   }
+}
+
+/** Long answers that a machine has made at once are dropped, and made anew when there is room. */
+function askedAgain(
+  question: Uint8Array,
+  machine: StateMachine,
+  seen: () => Seen,
+): Generator<ClientResponse> {
+  return answersLater({ [Symbol.iterator]: () => machine.query(question)[Symbol.iterator]() }, seen);
 }
 
 /** The machine is asked when the first page is taken: the age that comes with the answers has to be of that moment. */

@@ -19,8 +19,11 @@ export class ReadRequests<Asker> {
   readonly #desk: RequestDesk<Asker>;
   readonly #hasRoomForAnswers: () => boolean;
   readonly #queue: ReadQueue<Asker>;
-  /** Memory for reads that wait: the next request overwrites the bytes of the one before. */
-  readonly #questions = new ByteArena();
+  /**
+   * Memory for gets that wait: the next request overwrites the bytes of the one before. Questions get their own, because a
+   * machine keeps them until a slow reader has all answers.
+   */
+  readonly #keys = new ByteArena();
   #leftInFlush = MAX_READS_PER_FLUSH;
 
   constructor(desk: RequestDesk<Asker>, hasRoomForAnswers: () => boolean) {
@@ -85,8 +88,8 @@ export class ReadRequests<Asker> {
   #copyOf(read: Read): Read {
     if (read.type === "DataRequest") return read;
     return read.type === "GetRequest"
-      ? { type: read.type, key: this.#questions.copy(read.key), mode: read.mode }
-      : { type: read.type, question: this.#questions.copy(read.question), mode: read.mode };
+      ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode }
+      : { type: read.type, question: read.question.slice(), mode: read.mode };
   }
 
   #answerReadable(): void {

@@ -4,10 +4,12 @@
  * @module
  */
 import {
+  type ClientRequest,
   type ClientResponse,
   type ClientResponseOf,
   MAX_ANSWER_BYTES,
   MAX_ERROR_TEXT_BYTES,
+  MAX_NODE_ID,
   MAX_PUT_BYTES_AT_ONCE,
   pairBytesOf,
   type PutManyRequest,
@@ -168,6 +170,18 @@ export function badSession(
     ? "sequence is 0; count the writes of a client from 1"
     : `answeredUpTo is ${answeredUpTo} in the write with sequence ${sequence}; it must be below that`;
   return error("badRequest", "notDone", 0, message);
+}
+
+/** The refusal of a member to which no node would listen. */
+export function refusalOfId(request: ClientRequest): ClientResponse | undefined {
+  if (request.type !== "ChangeMembersRequest" || request.id <= MAX_NODE_ID) return undefined;
+  return error(
+    "badRequest",
+    "notDone",
+    0,
+    `${request.id} is not an id; give one up to ${MAX_NODE_ID}`,
+    "badId",
+  );
 }
 
 /** The refusal of puts that cannot go into one entry together; undefined if they can. */

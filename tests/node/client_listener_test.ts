@@ -420,3 +420,38 @@ testOnLoopback(
     await until(() => fixture.asked.length === 20_000, "the others follow");
   },
 );
+
+testOnLoopback(
+  "ClientListener counts the questions of long answers that wait, and refuses more than their part",
+  async () => {
+    await using fixture = new Fixture();
+    const question = new Uint8Array(60 * 1024);
+    const query = (bytes: Uint8Array) =>
+      encodePacket({
+        family: "request",
+        envelope: { transactionId: "t" },
+        message: { type: "QueryRequest", question: bytes, mode: "leader" },
+      });
+    function* endless(): Generator<ClientResponse> {
+      for (;;) yield { type: "QueryResponse", more: true, ...AGE, answers: [question] };
+    }
+    const counted = () => fixture.listener.memory.find(({ share }) => share === "requests")?.bytes ?? 0;
+    const partBytes = memorySharesOf(undefined, 0).requestBytes / 4;
+    const deaf = await fixture.connect();
+    await writeAll(deaf, concat(Array.from({ length: 200 }, () => query(question))));
+    for (const asker of await fixture.askedFor(200)) fixture.answer(asker, endless());
+    assertEquals([counted() > partBytes - 2 * question.length, counted() <= partBytes], [true, true]);
+
+    const other = await fixture.connect();
+    await writeAll(other, concat([query(question), query(Uint8Array.of(1))]));
+    await other.closeWrite();
+    for (const asker of (await fixture.askedFor(202)).slice(200)) fixture.answer(asker, [PONG].values());
+    const told = responsesIn(await readToEnd(other)).map(({ message }) =>
+      "code" in message ? message.code : message
+    );
+    assertEquals(told, ["busy", PONG]);
+
+    deaf.close();
+    await until(() => counted() === 0, "the memory is free again");
+  },
+);

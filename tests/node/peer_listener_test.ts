@@ -108,6 +108,10 @@ testOnLoopback(
       await fixture.refuses(peerFrame({ from: 1 })),
       /message from node 1, and this is node 1; is a copy of it running/,
     );
+    assertMatch(
+      await fixture.refuses(peerFrame({ from: 65_536 })),
+      /message from node 65536, and ids end at 65535/,
+    );
     assertEquals(fixture.received, []);
   },
 );

@@ -1,6 +1,8 @@
 /** Commands and questions in bytes, as a replica takes them: here for the key-value store, which is a machine like others. */
 import { assert, assertEquals } from "@std/assert";
 import type { ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
+import { OpaqueMachine } from "../../src/machine/mod.ts";
+import { answersTo } from "../../src/replica/query_answers.ts";
 import { Fixture } from "./fixture.ts";
 
 const encoder = new TextEncoder();
@@ -94,4 +96,20 @@ Deno.test("a question that the machine refuses is a bad request, in the machine'
   assert(response?.type === "ErrorResponse");
   assertEquals([response.code, response.outcome], ["badRequest", "notDone"]);
   assertEquals(response.message.startsWith("the question is neither a key"), true, response.message);
+});
+
+Deno.test("long answers that a machine has made at once are not kept: it is asked again when they can be sent", () => {
+  let answer = new Uint8Array(5_000);
+  const machine = Object.assign(new OpaqueMachine("long"), { query: () => [answer] });
+  const responses = answersTo(
+    GET,
+    machine,
+    () => ({ appliedIndex: answer.length, isAgeKnown: true, ageMs: 0 }),
+  );
+  answer = Uint8Array.of(7);
+  const [response] = responses;
+  assertEquals([answersIn(response), response?.type === "QueryResponse" && response.appliedIndex], [
+    [[7]],
+    1,
+  ]);
 });

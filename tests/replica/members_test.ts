@@ -245,3 +245,11 @@ Deno.test("a node that hands over and is elected again leads on, and its callers
   assertEquals(fixture.replica.view().role, "leader");
   assertEquals([ended, fixture.answers.get("go")], [[undefined], [{ type: "TransferResponse", leader: 1 }]]);
 });
+
+Deno.test("an id that no node would listen to is not registered", () => {
+  const answer = settled().ask("a", register(65_536));
+  assertEquals(
+    answer?.type === "ErrorResponse" && answer.message,
+    "65536 is not an id; give one up to 65535",
+  );
+});
