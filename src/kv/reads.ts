@@ -158,7 +158,7 @@ class RangeAnswers {
   readonly #range: Range;
   readonly #now: Moment;
   readonly #answerBytes: number;
-  readonly #pairs = new ByteWriter(1_024);
+  #pairs = new ByteWriter(1_024);
   /** The number of pairs in the writer, and in the range so far. */
   #written = 0;
   #count = 0;
@@ -197,7 +197,9 @@ class RangeAnswers {
     writer.varint(this.#count);
     writer.u8(isEnd ? 1 : 0);
     writer.u8(hasMore ? 1 : 0);
-    this.#pairs.reset();
+    // A writer that has grown for a long value would stay as large while a slow reader takes its time.
+    if (this.#pairs.capacity > 4 * ANSWER_BYTES) this.#pairs = new ByteWriter(1_024);
+    else this.#pairs.reset();
     this.#written = 0;
     return writer.finish();
   }

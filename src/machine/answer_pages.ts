@@ -24,7 +24,8 @@ export interface AnswerPage<Item> {
 
 /**
  * At least one page, with nothing in it if there is nothing. A pause ends a page early, and one without items follows if
- * there is another pause right after it.
+ * there is another pause right after it. A full page leaves before the next item is taken, so that no item waits for a
+ * slow reader. The last page may then be empty.
  *
  * @param bytesOf the size of an item; undefined for a pause
  */
@@ -36,14 +37,14 @@ export function* inPages<Item>(
   let pageBytes = 0;
   for (const item of items) {
     const bytes = bytesOf(item);
-    if (pageBytes > PAGE_BYTES || bytes === undefined) {
-      yield { more: true, items: page };
-      page = [];
-      pageBytes = 0;
+    if (bytes !== undefined) {
+      page.push(item);
+      pageBytes += bytes + ITEM_BYTES;
+      if (pageBytes <= PAGE_BYTES) continue;
     }
-    if (bytes === undefined) continue;
-    page.push(item);
-    pageBytes += bytes + ITEM_BYTES;
+    yield { more: true, items: page };
+    page = [];
+    pageBytes = 0;
   }
   yield { more: false, items: page };
 }

@@ -140,9 +140,18 @@ Deno.test("pages of about 256 KiB hold every item once, in order, and all but th
       assertEquals(pages.flatMap((page) => page.items), items);
       assertEquals(pages.map(({ more }) => more), pages.map((_, at) => at < pages.length - 1));
       const isTooLong = pages.some((page) => (page.items.length - 1) * (size + 9) > pageBytes);
-      assertEquals([isTooLong, pages.some((page) => page.items.length === 0)], [false, count === 0]);
+      assertEquals([isTooLong, pages.some(({ more, items }) => more && items.length === 0)], [false, false]);
     }
   }
+});
+
+Deno.test("a full page leaves before the next item is made", () => {
+  let madeCount = 0;
+  function* items(): Generator<number> {
+    for (;;) yield ++madeCount;
+  }
+  const [first] = inPages(items(), () => 1024 * 1024);
+  assertEquals([first?.items, madeCount], [[1], 1]);
 });
 
 Deno.test("requests are refused from the first above the limit on, and taken again when one is answered", () => {

@@ -95,10 +95,11 @@ Deno.test("data is answered in pages, all but the last of which say that more fo
   fixture.replica.request("all", { type: "DataRequest", mode: "leader" });
   fixture.replica.flush();
   const pages = fixture.answers.get("all") ?? [];
-  assertEquals(pages.map((page) => page.type === "DataResponse" && [page.more, page.pairs.length]), [[
-    true,
-    2,
-  ], [false, 2]]);
+  assertEquals(pages.map((page) => page.type === "DataResponse" && [page.more, page.pairs.length]), [
+    [true, 2],
+    [true, 2],
+    [false, 0],
+  ]);
 });
 
 Deno.test("requests beyond the limit are refused as busy, and nothing was done for them", () => {
