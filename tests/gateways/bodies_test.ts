@@ -43,3 +43,20 @@ Deno.test("a request counts until it is answered, or has failed", async () => {
   await Promise.allSettled(asked);
   assertEquals(reader.bytes, 0);
 });
+
+Deno.test("a body without a length keeps none of its chunks", async () => {
+  // All chunks are in one buffer, so a reader that kept them would see the last byte in each.
+  const chunk = new Uint8Array(1);
+  const sent = Uint8Array.from({ length: 5_000 }, (_, at) => at);
+  const rest = [...sent];
+  const body = new ReadableStream({
+    pull(controller) {
+      const byte = rest.shift();
+      if (byte === undefined) controller.close();
+      else controller.enqueue(chunk.fill(byte));
+    },
+  }, { highWaterMark: 0 });
+  const request = new Request("http://node/", { method: "POST", body });
+  const read = await readerWith(16 * 1024 * 1024).withBody(request, echo);
+  assertEquals([read.toHex(), read.buffer.byteLength], [sent.toHex(), sent.length]);
+});

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ByteWriter } from "../../../packraft/mod.ts";
 import type { Clock } from "./clock.ts";
 import { Refusal } from "./refusals.ts";
 
@@ -107,15 +108,15 @@ export class BodyReader {
   }
 }
 
+/** Copies each chunk at once: in Deno even a chunk of one byte keeps a buffer of 64 KiB. */
 async function bytesOf(body: ReadableStream<Uint8Array<ArrayBuffer>> | null): Promise<Uint8Array> {
-  const chunks: Uint8Array<ArrayBuffer>[] = [];
-  let length = 0;
+  const writer = new ByteWriter(SHORT_BODY_BYTES, MAX_BODY_BYTES);
   for await (const chunk of body ?? []) {
-    length += chunk.length;
-    if (length > MAX_BODY_BYTES) throw tooLong();
-    chunks.push(chunk);
+    if (writer.length + chunk.length > MAX_BODY_BYTES) throw tooLong();
+    writer.raw(chunk);
   }
-  return await new Blob(chunks).bytes();
+  // From here on only the length counts, and the buffer may be twice as long.
+  return writer.view().slice();
 }
 
 function tooLong(): Refusal {
