@@ -60,3 +60,15 @@ Deno.test("a body without a length keeps none of its chunks", async () => {
   const read = await readerWith(16 * 1024 * 1024).withBody(request, echo);
   assertEquals([read.toHex(), read.buffer.byteLength], [sent.toHex(), sent.length]);
 });
+
+Deno.test("a length that is given twice is no length, and does not spoil the count", async () => {
+  const reader = readerWith(16 * 1024 * 1024);
+  const request = requestOf(3_000_000, new Uint8Array(3_000_000));
+  request.headers.append("content-length", "3000000");
+  await assertRejects(
+    () => reader.withBody(request, echo).then(() => {}),
+    Refusal,
+    "more than 2000000 bytes",
+  );
+  assertEquals(reader.bytes, 0);
+});

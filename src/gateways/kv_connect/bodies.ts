@@ -56,9 +56,11 @@ export class BodyReader {
   }
 
   #read(request: Request): Promise<Uint8Array> {
-    const length = request.headers.get("content-length");
+    // A header that comes twice reads as "5, 5". That is NaN, and with NaN in the sum no limit would ever hold again.
+    const length = Number(request.headers.get("content-length") ?? NaN);
+    const hasLength = length >= 0;
     // The size that the client gives, or else the greatest that a body can have.
-    const bodyBytes = length === null ? MAX_BODY_BYTES : Number(length);
+    const bodyBytes = hasLength ? length : MAX_BODY_BYTES;
     if (bodyBytes > MAX_BODY_BYTES) throw tooLong();
     const byteCount = REQUEST_BYTES + bodyBytes;
     const maxBytes = this.#roomBytes * (bodyBytes > SHORT_BODY_BYTES ? 1 - RESERVED_PART : 1);
@@ -77,7 +79,7 @@ export class BodyReader {
         this.#bytesAtOnce -= byteCount;
         this.#coming.delete(coming);
       };
-      (length === null ? bytesOf(request.body) : request.bytes()).then((bytes) => {
+      (hasLength ? request.bytes() : bytesOf(request.body)).then((bytes) => {
         end();
         resolve(bytes);
       }, (error) => {
