@@ -5,6 +5,7 @@
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import fc from "fast-check";
+import { readMessageOf, writeMessageOf } from "../../src/gateways/kv_connect/hot_messages.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../src/gateways/kv_connect/mod.ts";
 import { accessWith, bytesOf, DATABASE_ID, Door } from "./door.ts";
 
@@ -163,4 +164,25 @@ Deno.test("a refusal has its code in a header, beside the headers of its own", a
     responses.map(({ status, headers }) => [status, headers.get("drafty-error-code"), headers.get("allow")]),
     [[401, "unauthenticated", null], [404, "noSuchPath", null], [405, "badMethod", "POST"]],
   );
+});
+
+Deno.test("a list that is too long is not decoded to its end", async () => {
+  const door = new Door();
+  // Whoever reads as far as the last byte calls the body broken.
+  const says = async (call: string, head: string, field: string) =>
+    (await door.send(`/kv/${call}`, `${head}${field.repeat(2_000)}ff`)).text;
+  const unknownFields = "78ffffffffffffffffff01 790000000000000000 7a810000 7d00000000";
+  for (const head of ["", unknownFields]) {
+    assertEquals(await says("atomic_write", head, "1200"), "Too many mutations (max 1000)");
+    assertEquals(await says("atomic_write", head, "0a00"), "Too many checks (max 100)");
+    assertMatch(await says("atomic_write", head, "1a01ff"), /^Enqueue operations are not supported/);
+    assertEquals(await says("snapshot_read", head, "0a00"), "Too many ranges (max 10)");
+    assertEquals(await says("watch", head, "0a00"), "Too many keys (max 10)");
+  }
+  const longLists = [
+    readMessageOf(bytesOf("0a00".repeat(11))),
+    writeMessageOf(bytesOf("1200".repeat(1_001))),
+    writeMessageOf(bytesOf("0a00".repeat(101))),
+  ];
+  assertEquals(longLists, [undefined, undefined, undefined]);
 });

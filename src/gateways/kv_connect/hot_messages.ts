@@ -3,12 +3,21 @@
  * message, which takes several times as long. The frames of watches are here too: the library copies each value once
  * for each message around it.
  *
- * This reads only what the two clients write. For everything else, such as unknown fields or broken bytes, it returns
- * undefined; then the library decides.
+ * This reads only what the two clients write. For everything else, such as unknown fields, broken bytes or lists that
+ * are too long, it returns undefined; then `messages.ts` decides.
  *
  * @module
  */
-import { ByteArena, ByteReader, ByteWriter, PackraftError, type StoredPair } from "../../../packraft/mod.ts";
+import {
+  ByteArena,
+  ByteReader,
+  ByteWriter,
+  MAX_CHECKS,
+  MAX_MUTATIONS,
+  MAX_RANGES,
+  PackraftError,
+  type StoredPair,
+} from "../../../packraft/mod.ts";
 import { AtomicWriteStatus, SnapshotReadStatus, ValueEncoding } from "./datapath_pb.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
 
@@ -22,6 +31,11 @@ export interface RangeMessage {
   readonly end: Uint8Array;
   readonly limit: number;
   readonly reverse: boolean;
+}
+
+/** A `Watch`. */
+export interface WatchMessage {
+  readonly keys: readonly { readonly key: Uint8Array }[];
 }
 
 /** An `AtomicWrite`. */
@@ -69,7 +83,7 @@ export function readMessageOf(body: Uint8Array): ReadMessage | undefined {
     const ranges: RangeMessage[] = [];
     for (const reader = new ByteReader(body); reader.remaining > 0;) {
       if (reader.varint() !== (ONE | BYTES)) return undefined;
-      ranges.push(rangeIn(partOf(body, reader)));
+      if (ranges.push(rangeIn(partOf(body, reader))) > MAX_RANGES) return undefined;
     }
     return { ranges };
   });
@@ -85,6 +99,7 @@ export function writeMessageOf(body: Uint8Array): WriteMessage | undefined {
       if (tag === (TWO | BYTES)) mutations.push(mutationIn(body, partOf(body, reader)));
       else if (tag === (ONE | BYTES)) checks.push(checkIn(partOf(body, reader)));
       else return undefined;
+      if (mutations.length > MAX_MUTATIONS || checks.length > MAX_CHECKS) return undefined;
     }
     return { checks, mutations, enqueues: [] };
   });

@@ -5,15 +5,14 @@
  * @module
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
-import type { Watch } from "./datapath_pb.ts";
-import type { ReadMessage, WriteMessage } from "./hot_messages.ts";
+import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
 import { badRequest } from "./refusals.ts";
 
 /** A range may end with the key right after the longest one. */
 const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
 const MAX_VALUE_BYTES = 65_536;
 const MAX_ENTRIES = 1_000;
-const MAX_WATCHED_KEYS = 10;
+export const MAX_WATCHED_KEYS = 10;
 const MAX_MUTATION_BYTES = 819_200;
 const MAX_MUTATION_KEY_BYTES = 81_920;
 
@@ -31,7 +30,7 @@ export function checkRead(read: ReadMessage): ReadMessage {
   return read;
 }
 
-export function checkWatch(watch: Watch): Watch {
+export function checkWatch(watch: WatchMessage): WatchMessage {
   const { keys } = watch;
   if (keys.length === 0) throw badRequest("No keys to watch (min 1)");
   if (keys.length > MAX_WATCHED_KEYS) throw badRequest(`Too many keys (max ${MAX_WATCHED_KEYS})`);

@@ -1,19 +1,105 @@
 /**
- * Decodes messages. Bytes that are no message are the client's mistake.
+ * Decodes the requests that `hot_messages.ts` leaves alone. Bytes that are no message are the client's mistake.
+ *
+ * A request is some lists of messages. The library would decode them whole, and a body has room for a million empty
+ * messages: hundreds of megabytes, and a second in which the node hears nobody. So it gets them one by one, and of each
+ * list only one more than is allowed. That is enough for `limits.ts` to refuse the request.
  *
  * @module
  */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
+import { ByteReader, MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES } from "../../../packraft/mod.ts";
+import { CheckSchema, MutationSchema, ReadRangeSchema, WatchKeySchema } from "./datapath_pb.ts";
+import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
+import { MAX_WATCHED_KEYS } from "./limits.ts";
 import { badRequest } from "./refusals.ts";
 
 /** Fields of later versions are skipped. */
 const READ_OPTIONS = { readUnknownFields: false };
+/** How a field is written: the lowest three bits of its tag. */
+const VARINT = 0, EIGHT_BYTES = 1, BYTES = 2, FOUR_BYTES = 5;
+const MAX_VARINT_BYTES = 10;
 
-export function decoded<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema> {
+export function decodedRead(body: Uint8Array): ReadMessage {
+  return asMessage("SnapshotRead", () => {
+    const [ranges] = listsIn(body, [MAX_RANGES]);
+    return { ranges: decoded(ReadRangeSchema, ranges) };
+  });
+}
+
+export function decodedWrite(body: Uint8Array): WriteMessage {
+  return asMessage("AtomicWrite", () => {
+    const [checks, mutations, enqueues = []] = listsIn(body, [MAX_CHECKS, MAX_MUTATIONS, 0]);
+    // An enqueue stays as it is: it will be refused, and it has lists of its own.
+    return { checks: decoded(CheckSchema, checks), mutations: decoded(MutationSchema, mutations), enqueues };
+  });
+}
+
+export function decodedWatch(body: Uint8Array): WatchMessage {
+  return asMessage("Watch", () => {
+    const [keys] = listsIn(body, [MAX_WATCHED_KEYS]);
+    return { keys: decoded(WatchKeySchema, keys) };
+  });
+}
+
+function asMessage<Message>(name: string, decode: () => Message): Message {
   try {
-    return fromBinary(schema, bytes, READ_OPTIONS);
+    return decode();
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw badRequest(`the body is no ${schema.name} of KV Connect: ${why}`);
+    throw badRequest(`the body is no ${name} of KV Connect: ${why}`);
   }
+}
+
+function decoded<Schema extends DescMessage>(
+  schema: Schema,
+  list: readonly Uint8Array[] = [],
+): MessageShape<Schema>[] {
+  return list.map((bytes) => fromBinary(schema, bytes, READ_OPTIONS));
+}
+
+/** The bytes of the messages in the fields 1, 2 and so on. It stops when a list is longer than allowed. */
+function listsIn(body: Uint8Array, maxCounts: readonly number[]): Uint8Array[][] {
+  const lists = maxCounts.map((): Uint8Array[] => []);
+  for (const reader = new ByteReader(body); reader.remaining > 0;) {
+    const tag = varintIn(reader);
+    const [field, form] = [Math.floor(tag / 8), tag % 8];
+    const list = lists[field - 1];
+    if (field === 0 || (list !== undefined && form !== BYTES)) throw badTag(tag);
+    const bytes = contentIn(reader, tag);
+    if (list === undefined || bytes === undefined) continue;
+    if (list.push(bytes) > (maxCounts[field - 1] ?? 0)) break;
+  }
+  return lists;
+}
+
+/** Goes past the content of a field. Returns it, unless it is a varint. */
+function contentIn(reader: ByteReader, tag: number): Uint8Array | undefined {
+  switch (tag % 8) {
+    case VARINT:
+      return void varintIn(reader);
+    case EIGHT_BYTES:
+      return reader.raw(8);
+    case BYTES:
+      return reader.raw(varintIn(reader));
+    case FOUR_BYTES:
+      return reader.raw(4);
+    default:
+      throw badTag(tag);
+  }
+}
+
+/** Not that of packraft: protobuf allows 64 bits, and longer forms than the shortest. */
+function varintIn(reader: ByteReader): number {
+  let value = 0;
+  for (let count = 0, scale = 1; count < MAX_VARINT_BYTES; count++, scale *= 0x80) {
+    const byte = reader.u8();
+    value += (byte & 0x7f) * scale;
+    if (byte < 0x80) return value;
+  }
+  throw new Error(`a varint has more than ${MAX_VARINT_BYTES} bytes`);
+}
+
+function badTag(tag: number): Error {
+  return new Error(`field ${Math.floor(tag / 8)} cannot have wire type ${tag % 8}`);
 }

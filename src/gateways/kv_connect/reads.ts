@@ -4,10 +4,9 @@
  * @module
  */
 import type { Range } from "../../../packraft/mod.ts";
-import { SnapshotReadSchema } from "./datapath_pb.ts";
 import { type RangeMessage, readMessageOf, readOutputOf } from "./hot_messages.ts";
 import { checkRead } from "./limits.ts";
-import { decoded } from "./messages.ts";
+import { decodedRead } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
 
 /** As both bounds of a range, this selects no key. */
@@ -19,7 +18,7 @@ export async function answerRead(
   space: string,
   body: Uint8Array,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { ranges } = checkRead(readMessageOf(body) ?? decoded(SnapshotReadSchema, body));
+  const { ranges } = checkRead(readMessageOf(body) ?? decodedRead(body));
   // A request without ranges does not wait for the store.
   return readOutputOf(ranges.length === 0 ? [] : await store.read({ space, ranges: ranges.map(rangeOf) }));
 }

@@ -9,10 +9,9 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import type { ClientLine } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
-import { WatchSchema } from "./datapath_pb.ts";
 import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
-import { decoded } from "./messages.ts";
+import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
 import { Refusal } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
@@ -52,7 +51,7 @@ export class Watches {
     line: ClientLine,
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
-    const keys = checkWatch(decoded(WatchSchema, request)).keys.map(({ key }) => key.slice());
+    const keys = checkWatch(decodedWatch(request)).keys.map(({ key }) => key.slice());
     if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
       throw new Refusal("overloaded", "this node takes no more watches at the moment");
     }

@@ -5,12 +5,7 @@
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
-import {
-  AtomicWriteOutputSchema,
-  AtomicWriteSchema,
-  AtomicWriteStatus,
-  MutationType,
-} from "./datapath_pb.ts";
+import { AtomicWriteOutputSchema, AtomicWriteStatus, MutationType } from "./datapath_pb.ts";
 import {
   type CheckMessage,
   doneOutputOf,
@@ -19,7 +14,7 @@ import {
   writeMessageOf,
 } from "./hot_messages.ts";
 import { checkWrite } from "./limits.ts";
-import { decoded } from "./messages.ts";
+import { decodedWrite } from "./messages.ts";
 import { badRequest, type Refusal } from "./refusals.ts";
 import type { ConnectStore } from "./store.ts";
 import { storedValueOf } from "./values.ts";
@@ -42,7 +37,7 @@ export async function answerWrite(
   space: string,
   body: Uint8Array,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const write = checkWrite(writeMessageOf(body) ?? decoded(AtomicWriteSchema, body));
+  const write = checkWrite(writeMessageOf(body) ?? decodedWrite(body));
   const atomic = atomicOf(space, write);
   const { version, result } = await store.write(atomic);
   if (result.status === "refused") throw refusalOf(result, atomic);
