@@ -39,6 +39,7 @@ Deno.test("an exchange that cannot be", async () => {
   const door = new Door();
   const says = async (body: string) => (await door.send("/", new TextEncoder().encode(body).toHex())).text;
   assertEquals(await says(""), "this node speaks versions 2 and 3 of KV Connect; the client offers 1");
+  assertMatch(await says(`{"supportedVersions":[${"{},".repeat(400)}3]}`), /in at most 1024 bytes$/);
   for (const body of ["{", "null", "[]", "{}", '{"supportedVersions":3}', "\0"]) {
     assertMatch(await says(body), /^the body is not what KV Connect begins with/);
   }

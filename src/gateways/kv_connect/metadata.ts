@@ -14,6 +14,8 @@ const VERSIONS = [3, 2];
  * less than five minutes are left.
  */
 const VALID_MS = 24 * 60 * 60 * 1_000;
+/** Clients send some 30 bytes. JSON of 2 MB can be a million objects, and a refusal would name them all. */
+const MAX_BODY_BYTES = 1_024;
 
 export interface MetadataOptions {
   readonly databaseId: string;
@@ -48,6 +50,7 @@ export function metadataFor(
 function offeredVersions(body: Uint8Array): readonly unknown[] {
   if (body.length === 0) return [1];
   const expected = 'the body is not what KV Connect begins with; send {"supportedVersions":[2,3]}';
+  if (body.length > MAX_BODY_BYTES) throw badRequest(`${expected}, in at most ${MAX_BODY_BYTES} bytes`);
   try {
     const { supportedVersions } = JSON.parse(new TextDecoder().decode(body)) as {
       supportedVersions?: unknown;
