@@ -187,3 +187,30 @@ Deno.test("a list that is too long is not decoded to its end", async () => {
   ];
   assertEquals(longLists, [undefined, undefined, undefined]);
 });
+
+Deno.test("writes that wait count with each of their mutations, and leave room for short ones", async () => {
+  const door = new Door();
+  const leader = Promise.withResolvers<void>();
+  const write = door.store.write.bind(door.store);
+  let waits = () => {};
+  door.store.write = (atomic) => {
+    waits();
+    return leader.promise.then(() => write(atomic));
+  };
+  const answers: Promise<Response>[] = [];
+  const send = (mutationCount: number) => {
+    const body = bytesOf("1205 0a0101 1802".repeat(mutationCount));
+    const answer = door.respond("/kv/atomic_write", body, { "content-length": `${body.length}` });
+    answers.push(answer);
+    return new Promise((resolve) => {
+      waits = () => resolve("waits");
+      void answer.then(({ status }) => resolve(status));
+    });
+  };
+  let outcome;
+  for (let count = 0; count < 40; count++) outcome = await send(1_000);
+  assertEquals([outcome, await send(1)], [503, "waits"]);
+  leader.resolve();
+  await Promise.all(answers);
+  assertEquals(door.gateway.memory[0]?.bytes, 0);
+});

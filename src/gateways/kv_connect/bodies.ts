@@ -19,6 +19,9 @@ const REQUEST_BYTES = 8 * 1024;
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
 
+/** Counts what is made of a body, until the answer. Throws a {@linkcode Refusal} if there is no room for it. */
+export type CountMore = (byteCount: number) => void;
+
 /** A body that has not arrived completely. */
 interface Coming {
   sweeps: number;
@@ -44,15 +47,32 @@ export class BodyReader {
   }
 
   /** Reads the body, and counts the request until `answer` has its result. */
-  async withBody<Answer>(request: Request, answer: (body: Uint8Array) => Promise<Answer>): Promise<Answer> {
+  async withBody<Answer>(
+    request: Request,
+    answer: (body: Uint8Array, countMore: CountMore) => Promise<Answer>,
+  ): Promise<Answer> {
     const body = await this.#read(request);
     // Without a check: it has counted with at least as much until this moment.
-    this.#bytesAtOnce += REQUEST_BYTES + body.length;
+    let byteCount = REQUEST_BYTES + body.length;
+    this.#bytesAtOnce += byteCount;
     try {
-      return await answer(body);
+      return await answer(body, (moreBytes) => {
+        this.#take(moreBytes, moreBytes > SHORT_BODY_BYTES);
+        byteCount += moreBytes;
+      });
     } finally {
-      this.#bytesAtOnce -= REQUEST_BYTES + body.length;
+      this.#bytesAtOnce -= byteCount;
     }
+  }
+
+  #take(byteCount: number, isLong: boolean): void {
+    if (this.#bytesAtOnce + byteCount > this.#roomBytes * (isLong ? 1 - RESERVED_PART : 1)) {
+      throw new Refusal(
+        "overloaded",
+        "too much is sent to this node at once (limits.memory_bytes); nothing was done",
+      );
+    }
+    this.#bytesAtOnce += byteCount;
   }
 
   #read(request: Request): Promise<Uint8Array> {
@@ -63,14 +83,7 @@ export class BodyReader {
     const bodyBytes = hasLength ? length : MAX_BODY_BYTES;
     if (bodyBytes > MAX_BODY_BYTES) throw tooLong();
     const byteCount = REQUEST_BYTES + bodyBytes;
-    const maxBytes = this.#roomBytes * (bodyBytes > SHORT_BODY_BYTES ? 1 - RESERVED_PART : 1);
-    if (this.#bytesAtOnce + byteCount > maxBytes) {
-      throw new Refusal(
-        "overloaded",
-        "too much is sent to this node at once (limits.memory_bytes); nothing was done",
-      );
-    }
-    this.#bytesAtOnce += byteCount;
+    this.#take(byteCount, bodyBytes > SHORT_BODY_BYTES);
     this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
     return new Promise((resolve, reject) => {
       const coming = { sweeps: 0, giveUp: reject };

@@ -11,7 +11,7 @@ import type { Limits } from "../../config/mod.ts";
 import type { ShareReport } from "../../metrics/mod.ts";
 import type { MemoryShares } from "../../node/mod.ts";
 import { type DatabaseMetrics, type Databases, type Exchange, pathOf } from "../http/mod.ts";
-import { BodyReader } from "./bodies.ts";
+import { BodyReader, type CountMore } from "./bodies.ts";
 import { metadataFor } from "./metadata.ts";
 import { OwedAnswer, OwedAnswers } from "./owed_answers.ts";
 import { answerRead } from "./reads.ts";
@@ -114,7 +114,7 @@ export class KvConnectGateway implements Databases {
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
     return this.#bodies.withBody(
       request,
-      (body) => this.#answerCall(route, visitor, request, body, exchange),
+      (body, countMore) => this.#answerCall(route, visitor, request, body, countMore, exchange),
     );
   }
 
@@ -123,6 +123,7 @@ export class KvConnectGateway implements Databases {
     { store, watches }: Visitor,
     request: Request,
     body: Uint8Array,
+    countMore: CountMore,
     { line, whenSent }: Exchange,
   ): Promise<Response> {
     switch (call) {
@@ -142,7 +143,10 @@ export class KvConnectGateway implements Databases {
         return new Response(answer.stream(), { headers: MESSAGE_HEADERS });
       }
       case "atomic_write": {
-        const answer = await this.#answers.whileWriting(line, () => answerWrite(store, space, body));
+        const answer = await this.#answers.whileWriting(
+          line,
+          () => answerWrite(store, space, body, countMore),
+        );
         return new Response(answer, { headers: MESSAGE_HEADERS });
       }
       case "watch":

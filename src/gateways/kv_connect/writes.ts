@@ -5,6 +5,7 @@
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
+import type { CountMore } from "./bodies.ts";
 import { AtomicWriteOutputSchema, AtomicWriteStatus, MutationType } from "./datapath_pb.ts";
 import {
   type CheckMessage,
@@ -21,6 +22,8 @@ import { storedValueOf } from "./values.ts";
 import { checkedVersionOf } from "./versionstamps.ts";
 
 const EMPTY = new Uint8Array(0);
+/** What a decoded check or mutation takes, measured with a sum that has both bounds. In a body it may have 7 bytes. */
+const PART_BYTES = 640;
 
 const KINDS: { readonly [type: number]: StoreMutation["kind"] | undefined } = {
   [MutationType.M_SET]: "set",
@@ -36,9 +39,11 @@ export async function answerWrite(
   store: ConnectStore,
   space: string,
   body: Uint8Array,
+  countMore: CountMore,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const write = checkWrite(writeMessageOf(body) ?? decodedWrite(body));
-  const atomic = atomicOf(space, write);
+  // The message has no name here: it would be kept while the write waits for a leader.
+  const atomic = atomicOf(space, checkWrite(writeMessageOf(body) ?? decodedWrite(body)));
+  countMore((atomic.checks.length + atomic.mutations.length) * PART_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "refused") throw refusalOf(result, atomic);
   return result.status === "done" ? doneOutputOf(version) : failedOutputOf(result);
