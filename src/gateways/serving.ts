@@ -25,6 +25,7 @@ import { ClusterStore } from "./kv_connect/cluster_store.ts";
 import {
   AccessGuard,
   DatabaseMetrics,
+  fewAtOnce,
   FrontDoor,
   healthRoutes,
   HttpListener,
@@ -34,6 +35,9 @@ import {
 } from "./http/mod.ts";
 import { databaseIdOf, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
 import { pageOf } from "./page/mod.ts";
+
+/** Each has a connection to every node, and waits for those that are silent. */
+const MAX_STATUS_VISITS = 16;
 
 type MemberAddress = RunningNode["address"];
 
@@ -173,7 +177,11 @@ function routesTo({ address }: RunningNode, node: number, platform: ClientPlatfo
   const asking = { timeoutMs: MAX_WAIT_MS, platform };
   return [
     ...healthRoutes(() => reportOf(self, asking)),
-    statusRoute((token) => clusterStatuses([self], { ...asking, ...(token === undefined ? {} : { token }) })),
+    ...fewAtOnce(MAX_STATUS_VISITS, [
+      statusRoute((token) =>
+        clusterStatuses([self], { ...asking, ...(token === undefined ? {} : { token }) })
+      ),
+    ]),
   ];
 }
 

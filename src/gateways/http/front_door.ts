@@ -53,7 +53,9 @@ export class FrontDoor implements HttpService {
     const route = here.find((route) => {
       return route.method === method && (route.accepts === undefined || accepted.includes(route.accepts));
     });
-    if (route !== undefined) return this.#guard.refuse(visit, route.audience) ?? route.answer(visit);
+    if (route !== undefined) {
+      return this.#guard.refuse(visit, route.audience) ?? route.answer(visit, exchange);
+    }
     if (this.#databases?.hasPath(path)) return this.#databases.answer(request, exchange);
     if (here.length === 0) {
       return sentence(404, `there is nothing here; there is something at ${this.#paths().join(", ")}`);

@@ -4,6 +4,7 @@
  * @module
  */
 export type { ClientLine, Exchange } from "./exchange.ts";
+export { fewAtOnce } from "./few_at_once.ts";
 export { type Databases, FrontDoor, pathOf } from "./front_door.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./health.ts";

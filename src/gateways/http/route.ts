@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Exchange } from "./exchange.ts";
 
 /** A request, and what the port knows of it already. */
 export interface Visit {
@@ -24,7 +25,7 @@ export interface Route {
   /** Only for requests that ask for this type of content by name, as browsers ask for `text/html`. */
   readonly accepts?: string;
   readonly audience: Audience;
-  answer(visit: Visit): Response | Promise<Response>;
+  answer(visit: Visit, exchange: Exchange): Response | Promise<Response>;
 }
 
 /** An answer of one line for people: most often it says what is wrong. */

@@ -10,7 +10,7 @@ import { bearerTokenIn } from "../../access/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
 import type { ClusterAdviser } from "../../explanation/advice.ts";
 import type { Target } from "../../explanation/cluster_reports.ts";
-import { type Route, sentence } from "../http/mod.ts";
+import { fewAtOnce, type Route, sentence } from "../http/mod.ts";
 import { actionRoutes } from "./action_routes.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
@@ -25,6 +25,11 @@ const HEADERS = {
   "referrer-policy": "no-referrer",
   "cache-control": "no-cache",
 };
+
+/** A person who watches changes has one visit open all the time, and others for a moment. */
+const MAX_STORE_VISITS = 16;
+/** Actions have a limit of their own, so that those who only read cannot keep an admin out. */
+const MAX_ACTIONS = 4;
 
 export interface Page {
   readonly routes: readonly Route[];
@@ -53,8 +58,8 @@ export function pageOf(self: Target, platform: ClientPlatform, advise?: ClusterA
       audience: "admin",
       answer: () => new Response(null, { status: 204 }),
     },
-    ...storeRoutes(way),
-    ...actionRoutes(way),
+    ...fewAtOnce(MAX_STORE_VISITS, storeRoutes(way)),
+    ...fewAtOnce(MAX_ACTIONS, actionRoutes(way)),
     {
       path: "/page/*",
       method: "GET",
