@@ -1,6 +1,6 @@
 /** What visitors of the page can make a node hold. */
-import { assertEquals } from "@std/assert";
-import { type ClientPlatform, runtimePlatform } from "../../src/client/mod.ts";
+import { assert, assertEquals } from "@std/assert";
+import { type ClientPlatform, connect, runtimePlatform } from "../../src/client/mod.ts";
 import { pageOf } from "../../src/gateways/page/mod.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { exchangeWith } from "./door.ts";
@@ -23,4 +23,39 @@ testOnLoopback("a crowd gets few clients, and the page serves again when it has 
   const crowd = await Promise.all(Array.from({ length: 20 }, () => visit("/page/databases")));
   assertEquals(crowd.map((answer) => answer?.status), [...Array(16).fill(200), ...Array(4).fill(503)]);
   assertEquals((await visit("/page/databases"))?.status, 200);
+});
+
+testOnLoopback("lists of long values are read two at a time, and a few entries at a time", async () => {
+  await using node = await HttpNode.start();
+  await using store = await connect(`${HOST}:${node.clientPort}`);
+  const valueBytes = 100_000;
+  for (let i = 0; i < 20; i++) await store.put(`key ${i}`, new Uint8Array(valueBytes));
+  const platform = runtimePlatform();
+  const reading = new Set<object>();
+  let [mostReaders, mostBytes] = [0, 0];
+  const visit = pageAt(node, {
+    ...platform,
+    async connect(address, signal) {
+      const stream = await platform.connect(address, signal);
+      let [bytesSinceAsked, allBytes] = [0, 0];
+      return {
+        close: () => stream.close(),
+        write(bytes) {
+          bytesSinceAsked = 0;
+          return stream.write(bytes);
+        },
+        async read(buffer) {
+          const count = await stream.read(buffer);
+          mostBytes = Math.max(mostBytes, bytesSinceAsked += count ?? 0);
+          mostReaders = Math.max(mostReaders, reading.add(stream).size);
+          if ((allBytes += count ?? 0) >= 20 * valueBytes) reading.delete(stream);
+          return count;
+        },
+      };
+    },
+  });
+  for (const answer of await Promise.all(Array.from({ length: 6 }, () => visit("/page/keys")))) {
+    assertEquals((await answer?.json()).pairs.length, 20);
+  }
+  assert(mostReaders <= 2 && mostBytes < 5 * valueBytes, `${mostReaders} readers, ${mostBytes} B at once`);
 });

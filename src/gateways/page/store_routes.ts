@@ -6,10 +6,14 @@
 import { versionstampOf } from "../../../packraft/mod.ts";
 import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
 import type { Route } from "../http/mod.ts";
-import { shownKey, shownPair, shownValue } from "./shown_pairs.ts";
+import { Turns } from "../kv_connect/turns.ts";
+import { shownKey, type ShownPair, shownPair, shownValue } from "./shown_pairs.ts";
 import { BadQuestion, routeFor, type Way } from "./visitor.ts";
 
 const PAGE_SIZE = 50;
+/** A value may have a megabyte, and comes whole. So few lists are read at once, and each in small steps. */
+const LISTS_AT_ONCE = 2;
+const ENTRIES_AT_ONCE = 4;
 /** How long a question for changes waits for the first, and then for others that come with it. */
 const PATIENCE_MS = 3_000;
 const GATHER_MS = 250;
@@ -21,22 +25,29 @@ export function storeRoutes(way: Way): readonly Route[] {
     routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, { request }) => {
       return answer(new StoreCalls(client, way.platform), new URL(request.url).searchParams);
     });
+  const lists = new Turns(LISTS_AT_ONCE);
   return [
     get("/page/databases", (calls) => calls.spaces()),
-    get("/page/keys", async (calls, query) => {
+    get("/page/keys", (calls, query) => {
       const space = query.get("database") ?? "";
       const selector = selectorOf(space, query.get("prefix") ?? "", query.get("from") ?? "");
-      const entries = await new DraftyStore(calls, space).list(selector, { limit: PAGE_SIZE + 1 }).toArray();
-      return {
-        pairs: entries.slice(0, PAGE_SIZE).map((entry) => shownPair(space, entry)),
-        next: entries[PAGE_SIZE]?.key.toHex() ?? "",
-      };
+      return lists.run(1, () => pairsIn(new DraftyStore(calls, space), selector));
     }),
     get("/page/changes", async (calls, query) => {
       const after = query.get("after") || versionstampOf(await calls.version());
       return await changesIn(new DraftyStore(calls, query.get("database") ?? ""), after, way);
     }),
   ];
+}
+
+/** One page of pairs, and the key with which the next begins. Only what is shown of an entry is kept. */
+async function pairsIn(store: DraftyStore, selector: Selector) {
+  const pairs: ShownPair[] = [];
+  for await (const entry of store.list(selector, { limit: PAGE_SIZE + 1, pageSize: ENTRIES_AT_ONCE })) {
+    if (pairs.length === PAGE_SIZE) return { pairs, next: entry.key.toHex() };
+    pairs.push(shownPair(store.space, entry));
+  }
+  return { pairs, next: "" };
 }
 
 /** The next changes after a version. The page asks again from where they end, or from then on if there were too many. */
