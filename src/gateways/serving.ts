@@ -133,6 +133,7 @@ async function openDoor(
   const page = pageOf(
     { node: options.node, address: { host, port: clientPort } },
     platform,
+    databases,
     options.adviseOnCluster,
   );
   let listener: HttpListener | undefined;

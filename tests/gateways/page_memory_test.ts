@@ -3,17 +3,17 @@ import { assert, assertEquals } from "@std/assert";
 import { type ClientPlatform, connect, runtimePlatform } from "../../src/client/mod.ts";
 import { pageOf } from "../../src/gateways/page/mod.ts";
 import { testOnLoopback } from "../node/loopback.ts";
-import { exchangeWith } from "./door.ts";
+import { Door, exchangeWith } from "./door.ts";
 import { HttpNode } from "./http_node.ts";
 
 const HOST = "127.0.0.1";
 
 /** The page of a node, with a way to it that the test can see. */
-function pageAt(node: HttpNode, platform: ClientPlatform) {
-  const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform);
-  return async (path: string) => {
+function pageAt(node: HttpNode, platform: ClientPlatform, door?: Door) {
+  const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform, door?.gateway);
+  return async (path: string, exchange = exchangeWith(HOST)) => {
     const visit = { request: new Request(`http://${HOST}${path}`), path, peerHost: HOST };
-    return await page.routes.find((route) => route.path === path)?.answer(visit, exchangeWith(HOST));
+    return await page.routes.find((route) => route.path === path)?.answer(visit, exchange);
   };
 }
 
@@ -58,4 +58,21 @@ testOnLoopback("lists of long values are read two at a time, and a few entries a
     assertEquals((await answer?.json()).pairs.length, 20);
   }
   assert(mostReaders <= 2 && mostBytes < 5 * valueBytes, `${mostReaders} readers, ${mostBytes} B at once`);
+});
+
+testOnLoopback("a long page of keys counts until it has left", async () => {
+  await using node = await HttpNode.start();
+  await using store = await connect(`${HOST}:${node.clientPort}`);
+  for (let i = 0; i < 20; i++) await store.put(`key ${i}`, "x".repeat(2_000));
+  const door = new Door();
+  const counted = () => door.gateway.memory.find(({ share }) => share === "http_answers")?.bytes;
+  const sent = Promise.withResolvers<void>();
+  const answer = await pageAt(node, runtimePlatform(), door)("/page/keys", {
+    ...exchangeWith(HOST),
+    whenSent: () => sent.promise,
+  });
+  assertEquals(counted(), (await answer?.bytes())?.length);
+  sent.resolve();
+  await sent.promise;
+  assertEquals(counted(), 0);
 });

@@ -83,6 +83,21 @@ export class KvConnectGateway implements Databases {
     return response;
   }
 
+  /**
+   * An answer that counts in `http_answers` until it has left, if it is long. While there is no room it waits, and is
+   * then made again. Rejects with a {@linkcode Refusal} if no room comes.
+   */
+  async countedAnswer(
+    { line, whenSent }: Exchange,
+    headers: HeadersInit,
+    make: () => Promise<Uint8Array<ArrayBuffer>>,
+  ): Promise<Response> {
+    const answer = await this.#answers.make(line, SHORT_ANSWER_BYTES, make);
+    if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers });
+    void whenSent().then(answer.settle);
+    return new Response(answer.stream(), { headers });
+  }
+
   /** Ends all watches in the normal way, and accepts no more. */
   close(): void {
     this.#visitors.close();
@@ -124,24 +139,17 @@ export class KvConnectGateway implements Databases {
     request: Request,
     body: Uint8Array,
     countMore: CountMore,
-    { line, whenSent }: Exchange,
+    exchange: Exchange,
   ): Promise<Response> {
+    const { line } = exchange;
     switch (call) {
       case "metadata": {
         const { databaseId, clock } = this.#options;
         const endpoint = endpointFrom(pathOf(request.url));
         return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
       }
-      case "snapshot_read": {
-        const answer = await this.#answers.make(
-          line,
-          SHORT_ANSWER_BYTES,
-          () => answerRead(store, space, body),
-        );
-        if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers: MESSAGE_HEADERS });
-        void whenSent().then(answer.settle);
-        return new Response(answer.stream(), { headers: MESSAGE_HEADERS });
-      }
+      case "snapshot_read":
+        return await this.countedAnswer(exchange, MESSAGE_HEADERS, () => answerRead(store, space, body));
       case "atomic_write": {
         const answer = await this.#answers.whileWriting(
           line,

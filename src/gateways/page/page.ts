@@ -14,6 +14,7 @@ import { fewAtOnce, type Route, sentence } from "../http/mod.ts";
 import { actionRoutes } from "./action_routes.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
+import type { AnswerCounter } from "./visitor.ts";
 import { Watchers } from "./watchers.ts";
 
 /** Nothing comes from elsewhere, nothing goes there, and nobody can put the page into a frame. */
@@ -36,8 +37,16 @@ export interface Page {
   close(): void;
 }
 
-/** @param self the node that has the page */
-export function pageOf(self: Target, platform: ClientPlatform, advise?: ClusterAdviser): Page {
+/**
+ * @param self the node that has the page
+ * @param counter undefined on a node whose state machine has no keys to show
+ */
+export function pageOf(
+  self: Target,
+  platform: ClientPlatform,
+  counter?: AnswerCounter,
+  advise?: ClusterAdviser,
+): Page {
   const watchers = new Watchers(self, platform, advise);
   const way = { self: self.address, platform };
   const routes: Route[] = [
@@ -58,7 +67,7 @@ export function pageOf(self: Target, platform: ClientPlatform, advise?: ClusterA
       audience: "admin",
       answer: () => new Response(null, { status: 204 }),
     },
-    ...fewAtOnce(MAX_STORE_VISITS, storeRoutes(way)),
+    ...fewAtOnce(MAX_STORE_VISITS, storeRoutes({ ...way, counter })),
     ...fewAtOnce(MAX_ACTIONS, actionRoutes(way)),
     {
       path: "/page/*",

@@ -6,7 +6,7 @@
 import { versionstampOf } from "../../../packraft/mod.ts";
 import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
 import type { Route } from "../http/mod.ts";
-import { Turns } from "../kv_connect/turns.ts";
+import { Turns } from "../kv_connect/mod.ts";
 import { shownKey, type ShownPair, shownPair, shownValue } from "./shown_pairs.ts";
 import { BadQuestion, routeFor, type Way } from "./visitor.ts";
 

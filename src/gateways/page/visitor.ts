@@ -7,15 +7,22 @@
 import { bearerTokenIn } from "../../access/mod.ts";
 import { ClientError, type ClientPlatform, DraftyClient, type ServerAddress } from "../../client/mod.ts";
 import { type Audience, type Route, sentence, type Visit } from "../http/mod.ts";
+import { type KvConnectGateway, Refusal } from "../kv_connect/mod.ts";
 
+const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };
 /** The page gives up after five seconds. */
 const TIMEOUT_MS = 4_000;
 
-/** How to reach nodes from this one. */
+/** Counts long answers until they have left: a page of keys can have 800 KB, and a visitor need not take it. */
+export type AnswerCounter = Pick<KvConnectGateway, "countedAnswer">;
+
+/** How to reach nodes from this one, and how to answer. */
 export interface Way {
   /** The node that has the page. */
   readonly self: ServerAddress;
   readonly platform: ClientPlatform;
+  /** Only for the store. The answer to an action is short, and must not be made twice. */
+  readonly counter?: AnswerCounter | undefined;
 }
 
 /** A client for one visit. */
@@ -42,12 +49,15 @@ export function routeFor(
     path,
     method,
     audience,
-    async answer(visit) {
+    async answer(visit, exchange) {
       using client = clientFor(visit, way);
+      const make = async () => new TextEncoder().encode(JSON.stringify(await answer(client, visit)));
       try {
-        return Response.json(await answer(client, visit), { headers: { "cache-control": "no-store" } });
+        return await way.counter?.countedAnswer(exchange, JSON_HEADERS, make) ??
+          new Response(await make(), { headers: JSON_HEADERS });
       } catch (error) {
         if (error instanceof BadQuestion) return sentence(400, error.message);
+        if (error instanceof Refusal) return sentence(error.status, error.message);
         if (!(error instanceof ClientError)) throw error;
         return sentence(STATUSES[error.code] ?? 503, error.message);
       }
