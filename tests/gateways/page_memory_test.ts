@@ -1,7 +1,9 @@
 /** What visitors of the page can make a node hold. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { serialize } from "node:v8";
 import { type ClientPlatform, connect, runtimePlatform } from "../../src/client/mod.ts";
 import { pageOf } from "../../src/gateways/page/mod.ts";
+import { shownValue } from "../../src/gateways/page/shown_pairs.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { Door, exchangeWith } from "./door.ts";
 import { HttpNode } from "./http_node.ts";
@@ -75,4 +77,12 @@ testOnLoopback("a long page of keys counts until it has left", async () => {
   sent.resolve();
   await sent.promise;
   assertEquals(counted(), 0);
+});
+
+Deno.test("a value that names its parts again and again is not written out", () => {
+  const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
+  const hundredOf = (part: unknown) => Array.from({ length: 100 }, () => part);
+  assertMatch(shown(hundredOf(hundredOf(hundredOf(1)))), /too many repeated parts/);
+  const twice = { a: 1 };
+  assertEquals(shown([twice, twice]), "[ { a: 1 }, { a: 1 } ]");
 });
