@@ -207,6 +207,8 @@ Deno.test("writes that wait count with each of their mutations, and leave room f
       void answer.then(({ status }) => resolve(status));
     });
   };
+  await send(1_000);
+  assertEquals(door.gateway.memory[0]?.bytes, 8 * 1024 + 2 * 7_000 + 1_000 * 640);
   let outcome;
   for (let count = 0; count < 40; count++) outcome = await send(1_000);
   assertEquals([outcome, await send(1)], [503, "waits"]);

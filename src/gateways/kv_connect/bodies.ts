@@ -57,7 +57,8 @@ export class BodyReader {
     this.#bytesAtOnce += byteCount;
     try {
       return await answer(body, (moreBytes) => {
-        this.#take(moreBytes, moreBytes > SHORT_BODY_BYTES);
+        // Twice, so that a short set is still short with its copy and its one mutation.
+        this.#take(moreBytes, moreBytes > 2 * SHORT_BODY_BYTES);
         byteCount += moreBytes;
       });
     } finally {

@@ -43,7 +43,8 @@ export async function answerWrite(
 ): Promise<Uint8Array<ArrayBuffer>> {
   // The message has no name here: it would be kept while the write waits for a leader.
   const atomic = atomicOf(space, checkWrite(writeMessageOf(body) ?? decodedWrite(body)));
-  countMore((atomic.checks.length + atomic.mutations.length) * PART_BYTES);
+  // The command for the leader is a copy of all keys and values.
+  countMore(body.length + (atomic.checks.length + atomic.mutations.length) * PART_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "refused") throw refusalOf(result, atomic);
   return result.status === "done" ? doneOutputOf(version) : failedOutputOf(result);
