@@ -8,7 +8,8 @@
  * @module
  */
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
-import { ByteReader, MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES } from "../../../packraft/mod.ts";
+import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
+import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES } from "../../../packraft/mod.ts";
 import { CheckSchema, MutationSchema, ReadRangeSchema, WatchKeySchema } from "./datapath_pb.ts";
 import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
 import { MAX_WATCHED_KEYS } from "./limits.ts";
@@ -16,9 +17,6 @@ import { badRequest } from "./refusals.ts";
 
 /** Fields of later versions are skipped. */
 const READ_OPTIONS = { readUnknownFields: false };
-/** How a field is written: the lowest three bits of its tag. */
-const VARINT = 0, EIGHT_BYTES = 1, BYTES = 2, FOUR_BYTES = 5;
-const MAX_VARINT_BYTES = 10;
 
 export function decodedRead(body: Uint8Array): ReadMessage {
   return asMessage("SnapshotRead", () => {
@@ -61,45 +59,13 @@ function decoded<Schema extends DescMessage>(
 /** The bytes of the messages in the fields 1, 2 and so on. It stops when a list is longer than allowed. */
 function listsIn(body: Uint8Array, maxCounts: readonly number[]): Uint8Array[][] {
   const lists = maxCounts.map((): Uint8Array[] => []);
-  for (const reader = new ByteReader(body); reader.remaining > 0;) {
-    const tag = varintIn(reader);
-    const [field, form] = [Math.floor(tag / 8), tag % 8];
+  for (const reader = new BinaryReader(body); reader.pos < reader.len;) {
+    const [field, form] = reader.tag();
     const list = lists[field - 1];
-    if (field === 0 || (list !== undefined && form !== BYTES)) throw badTag(tag);
-    const bytes = contentIn(reader, tag);
-    if (list === undefined || bytes === undefined) continue;
-    if (list.push(bytes) > (maxCounts[field - 1] ?? 0)) break;
+    if (list === undefined) reader.skip(form, field);
+    else if (form !== WireType.LengthDelimited) {
+      throw new Error(`field ${field} cannot have wire type ${form}`);
+    } else if (list.push(reader.bytes()) > (maxCounts[field - 1] ?? 0)) break;
   }
   return lists;
-}
-
-/** Goes past the content of a field. Returns it, unless it is a varint. */
-function contentIn(reader: ByteReader, tag: number): Uint8Array | undefined {
-  switch (tag % 8) {
-    case VARINT:
-      return void varintIn(reader);
-    case EIGHT_BYTES:
-      return reader.raw(8);
-    case BYTES:
-      return reader.raw(varintIn(reader));
-    case FOUR_BYTES:
-      return reader.raw(4);
-    default:
-      throw badTag(tag);
-  }
-}
-
-/** Not that of packraft: protobuf allows 64 bits, and longer forms than the shortest. */
-function varintIn(reader: ByteReader): number {
-  let value = 0;
-  for (let count = 0, scale = 1; count < MAX_VARINT_BYTES; count++, scale *= 0x80) {
-    const byte = reader.u8();
-    value += (byte & 0x7f) * scale;
-    if (byte < 0x80) return value;
-  }
-  throw new Error(`a varint has more than ${MAX_VARINT_BYTES} bytes`);
-}
-
-function badTag(tag: number): Error {
-  return new Error(`field ${Math.floor(tag / 8)} cannot have wire type ${tag % 8}`);
 }
