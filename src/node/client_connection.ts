@@ -60,6 +60,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   readonly #shared: SharedWriting;
   /** The part of `unread` that belongs to this connection. */
   #unreadBytes = 0;
+  /** The memory that its long answers keep of their requests. The listener counts it. */
+  keptBytes = 0;
   /** The answer to every request after the client has asked for another cluster. */
   refusal: ClientResponse | undefined;
   /** Who the client is; undefined while that is not known. */
@@ -137,10 +139,6 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   /** The size of the answers that wait for the next write. */
   get owedBytes(): number {
     return this.#filling?.length ?? 0;
-  }
-
-  get hasLongAnswers(): boolean {
-    return this.#longAnswers.length > 0;
   }
 
   /** The number of subscriptions. */

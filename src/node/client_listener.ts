@@ -63,8 +63,11 @@ const LONG_ANSWER_BYTES = 768;
 /** The parts of the memory for requests that those two can take. The rest is always there for requests. */
 const SUBSCRIBED_PART = 1 / 2;
 const LONG_ANSWERS_PART = 1 / 4;
-/** Each connection gets one long answer to a request of up to this size, whatever others hold. */
-const SMALL_REQUEST_BYTES = 1024;
+/**
+ * The long answers of each connection may keep this much outside that part: the longest question, or a hundred gets. So
+ * others cannot lock a client out by filling the part.
+ */
+const OWN_LONG_ANSWER_BYTES = 128 * 1024;
 
 export interface ClientListenerOptions {
   readonly luids: LuidSource;
@@ -160,7 +163,7 @@ export class ClientListener {
       maxIncompleteBytes: memory.clientFrameBytes,
       frameLimitMs: limits.frameTimeoutMs,
       idleLimitMs: limits.idleTimeoutMs,
-      isCrowded: () => unread.isWanted,
+      isCrowded: () => unread.isWanted || !this.#answering.hasRoomFor(OWN_LONG_ANSWER_BYTES),
       timers,
       onClosed: (kind, luid, detail) => options.trouble.say(`client ${kind}`, `${luid}: closed, ${detail}`),
     });
@@ -218,11 +221,17 @@ export class ClientListener {
   /** A long answer keeps its request until the client has taken the answers before it. */
   #answerLater({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
     const keptBytes = bytes + LONG_ANSWER_BYTES;
-    if (this.#answering.hasRoomFor(keptBytes) || (!client.hasLongAnswers && bytes <= SMALL_REQUEST_BYTES)) {
-      return this.#answer(client, transactionId, responses, this.#answering.hold(keptBytes));
+    const sharedBytes = client.keptBytes + keptBytes <= OWN_LONG_ANSWER_BYTES ? 0 : keptBytes;
+    if (!this.#answering.hasRoomFor(sharedBytes)) {
+      this.refusals.add("busy");
+      return this.#answer(client, transactionId, [tooManyLongAnswers()]);
     }
-    this.refusals.add("busy");
-    return this.#answer(client, transactionId, [tooManyLongAnswers()]);
+    const release = this.#answering.hold(sharedBytes);
+    client.keptBytes += keptBytes;
+    return this.#answer(client, transactionId, responses, () => {
+      client.keptBytes -= keptBytes;
+      release();
+    });
   }
 
   /** Sends news to the client of a request from now on. */

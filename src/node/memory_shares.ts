@@ -6,7 +6,8 @@
  * The results that sessions remember are replicated, so their limit is the same on every node. It is taken off first,
  * and the shares are equal parts of the rest.
  *
- * The memory of the connections themselves is limited by their number: each takes about 20 KiB.
+ * The memory of the connections themselves is limited by their number: each takes about 20 KiB, and up to 128 KiB for
+ * the requests whose long answers wait.
  *
  * @module
  */

@@ -443,13 +443,13 @@ testOnLoopback(
     assertEquals([counted() > partBytes - 2 * question.length, counted() <= partBytes], [true, true]);
 
     const other = await fixture.connect();
-    await writeAll(other, concat([query(question), query(Uint8Array.of(1))]));
+    await writeAll(other, concat([query(question), query(question), query(question)]));
     await other.closeWrite();
-    for (const asker of (await fixture.askedFor(202)).slice(200)) fixture.answer(asker, [PONG].values());
+    for (const asker of (await fixture.askedFor(203)).slice(200)) fixture.answer(asker, [PONG].values());
     const told = responsesIn(await readToEnd(other)).map(({ message }) =>
       "code" in message ? message.code : message
     );
-    assertEquals(told, ["busy", PONG]);
+    assertEquals(told, ["busy", PONG, PONG], "each connection has room for two, whatever others hold");
 
     deaf.close();
     await until(() => counted() === 0, "the memory is free again");
