@@ -83,6 +83,12 @@ Deno.test("a value that names its parts again and again is not written out", () 
   const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
   const hundredOf = (part: unknown) => Array.from({ length: 100 }, () => part);
   assertMatch(shown(hundredOf(hundredOf(hundredOf(1)))), /too many repeated parts/);
+  assertMatch(shown(hundredOf([2n ** 60_000n])), /too many repeated parts/);
+  const shared = { role: "x" };
+  assertMatch(
+    shown(Array.from({ length: 500 }, (_, id) => ({ id, shared }))),
+    /^\[ \{ id: 0, shared: \{ role/,
+  );
   const twice = { a: 1 };
   assertEquals(shown([twice, twice]), "[ { a: 1 }, { a: 1 } ]");
 });

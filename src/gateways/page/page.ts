@@ -27,8 +27,6 @@ const HEADERS = {
   "cache-control": "no-cache",
 };
 
-/** A person who watches changes has one visit open all the time, and others for a moment. */
-const MAX_STORE_VISITS = 16;
 /** Actions have a limit of their own, so that those who only read cannot keep an admin out. */
 const MAX_ACTIONS = 4;
 
@@ -67,7 +65,7 @@ export function pageOf(
       audience: "admin",
       answer: () => new Response(null, { status: 204 }),
     },
-    ...fewAtOnce(MAX_STORE_VISITS, storeRoutes({ ...way, counter })),
+    ...storeRoutes({ ...way, counter }),
     ...fewAtOnce(MAX_ACTIONS, actionRoutes(way)),
     {
       path: "/page/*",

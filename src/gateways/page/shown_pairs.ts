@@ -18,11 +18,12 @@ export interface ShownPair {
 const MAX_CHARACTERS = 2_000;
 /**
  * A value holds an object once, however often it names it, but its text repeats the object each time. So 10 KB can make
- * a text of 100 MB, and hold up the node for seconds. Each repetition counts as if it were the whole value.
+ * a text of 100 MB, and hold up the node for seconds. A text may be longer than its value by about this much.
  */
-const MAX_REPEATED_BYTES = 1_000_000;
+const MAX_REPEATED_CHARACTERS = 200_000;
 /** `Deno.inspect` names the parts at this depth, and shows nothing of what is in them. */
 const MAX_DEPTH = 5;
+const DATE_CHARACTERS = 24;
 
 export function shownPair(space: string, entry: Entry): ShownPair {
   return {
@@ -44,29 +45,42 @@ export function shownValue({ value, encoding }: EncodedValue): string {
 
 function shownV8(value: Uint8Array): string {
   const data = decodeV8(value);
-  return repeatsAtMost(MAX_REPEATED_BYTES / value.length, data)
+  return isTextWithin(value.length + MAX_REPEATED_CHARACTERS, data)
     ? cut(shownData(data))
     : `(${value.length} bytes, with too many repeated parts to show)`;
 }
 
-/** Whether a walk through the data comes to an object again at most so many times. */
-function repeatsAtMost(maxRepeats: number, data: unknown): boolean {
-  const seen = new Set<object>();
-  let repeats = 0;
+/** Whether the text of the data has at most about so many characters. A part counts each time that it is named. */
+function isTextWithin(maxCharacters: number, data: unknown): boolean {
+  let left = maxCharacters;
   const walk = (part: unknown, depth: number): boolean => {
+    left -= 1 + charactersOf(part);
+    if (left < 0) return false;
     if (typeof part !== "object" || part === null || depth > MAX_DEPTH) return true;
-    if (seen.has(part) && ++repeats > maxRepeats) return false;
-    seen.add(part);
     return partsOf(part).every((inner) => walk(inner, depth + 1));
   };
   return walk(data, 0);
+}
+
+/** About how long the text of a part is, without the parts in it. */
+function charactersOf(part: unknown): number {
+  // Decimal digits are slow to make, and none is left out.
+  if (typeof part === "bigint") return 4 * part.toString(16).length;
+  if (typeof part === "string" || part instanceof String) return Math.min(part.length, MAX_CHARACTERS);
+  if (part instanceof Error) return part.stack?.length ?? 0;
+  if (part instanceof RegExp) return part.source.length;
+  if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) {
+    return Math.min(part.byteLength, MAX_CHARACTERS);
+  }
+  return part instanceof Date ? DATE_CHARACTERS : 0;
 }
 
 function partsOf(data: object): unknown[] {
   if (data instanceof Map) return [...data].flat();
   if (data instanceof Set) return [...data];
   if (data instanceof Error) return [data.cause];
-  return ArrayBuffer.isView(data) || data instanceof String ? [] : Object.values(data);
+  if (ArrayBuffer.isView(data) || data instanceof String) return [];
+  return Array.isArray(data) ? Object.values(data) : Object.entries(data).flat();
 }
 
 function shownBytes(bytes: Uint8Array): string {

@@ -5,11 +5,13 @@
  */
 import { versionstampOf } from "../../../packraft/mod.ts";
 import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
-import type { Route } from "../http/mod.ts";
-import { Turns } from "../kv_connect/mod.ts";
+import { fewAtOnce, type Route } from "../http/mod.ts";
+import { Refusal, Turns } from "../kv_connect/mod.ts";
 import { shownKey, type ShownPair, shownPair, shownValue } from "./shown_pairs.ts";
-import { BadQuestion, routeFor, type Way } from "./visitor.ts";
+import { BadQuestion, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
 
+/** For looking, and again for changes: a person who watches those has a visit open all the time. */
+const MAX_VISITS = 16;
 const PAGE_SIZE = 50;
 /** A value may have a megabyte, and comes whole. So few lists are read at once, and each in small steps. */
 const LISTS_AT_ONCE = 2;
@@ -26,18 +28,25 @@ export function storeRoutes(way: Way): readonly Route[] {
       return answer(new StoreCalls(client, way.platform), new URL(request.url).searchParams);
     });
   const lists = new Turns(LISTS_AT_ONCE);
-  return [
+  const looking = [
     get("/page/databases", (calls) => calls.spaces()),
     get("/page/keys", (calls, query) => {
       const space = query.get("database") ?? "";
       const selector = selectorOf(space, query.get("prefix") ?? "", query.get("from") ?? "");
-      return lists.run(1, () => pairsIn(new DraftyStore(calls, space), selector));
+      const deadlineMs = way.platform.now() + TIMEOUT_MS;
+      return lists.run(1, () => {
+        if (way.platform.now() < deadlineMs) return pairsIn(new DraftyStore(calls, space), selector);
+        throw new Refusal("notDone", `waited ${TIMEOUT_MS / 1_000} s behind other lists; try again`);
+      });
     }),
+  ];
+  const watching = [
     get("/page/changes", async (calls, query) => {
       const after = query.get("after") || versionstampOf(await calls.version());
       return await changesIn(new DraftyStore(calls, query.get("database") ?? ""), after, way);
     }),
   ];
+  return [...fewAtOnce(MAX_VISITS, looking), ...fewAtOnce(MAX_VISITS, watching)];
 }
 
 /** One page of pairs, and the key with which the next begins. Only what is shown of an entry is kept. */

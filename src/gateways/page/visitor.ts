@@ -11,7 +11,7 @@ import { type KvConnectGateway, Refusal } from "../kv_connect/mod.ts";
 
 const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };
 /** The page gives up after five seconds. */
-const TIMEOUT_MS = 4_000;
+export const TIMEOUT_MS = 4_000;
 
 /** Counts long answers until they have left: a page of keys can have 800 KB, and a visitor need not take it. */
 export type AnswerCounter = Pick<KvConnectGateway, "countedAnswer">;
