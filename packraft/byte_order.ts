@@ -16,7 +16,12 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 
 /** Whether a key lies from `from` on and before `before`. An empty bound is none. */
 export function isBetween(key: Uint8Array, from: Uint8Array, before: Uint8Array): boolean {
-  return compareBytes(from, key) <= 0 && (before.length === 0 || compareBytes(key, before) < 0);
+  return compareBytes(from, key) <= 0 && isBeforeEnd(key, before);
+}
+
+/** Whether a key comes before the end of a range. An empty end is none. */
+export function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
+  return end.length === 0 || compareBytes(key, end) < 0;
 }
 
 /** The first key after all that begin with `prefix`; empty if there is none. */

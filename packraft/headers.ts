@@ -14,13 +14,11 @@ import { ByteReader } from "./byte_reader.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
-import { bytes, record, text } from "./schema.ts";
+import { bytes, record } from "./schema.ts";
 
 export const HEADERS = bytes({ max: MAX_HEADERS_BYTES });
 /** Behind an envelope, if a flag of the frame says so. They are never empty: a packet has one form in bytes. */
 export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADERS_BYTES }) });
-
-const MACHINE_NAME = text({ max: MAX_MACHINE_NAME_BYTES });
 
 /** The numbers that have a meaning. */
 const TIME = 1;
@@ -92,13 +90,13 @@ export function traceParentIn(headers: Uint8Array): TraceParent | undefined {
 /** The headers of an envelope that say which state machine its sender runs. Headers can be joined end to end. */
 export function encodeMachineName(name: string): Uint8Array {
   const value = new ByteWriter();
-  MACHINE_NAME.write(value, name);
+  value.text(name, MAX_MACHINE_NAME_BYTES);
   return Uint8Array.of(MACHINE, value.length, ...value.view());
 }
 
 /** The name of a state machine in the headers of an envelope, if there is one. */
 export function machineNameIn(headers: Uint8Array): string | undefined {
-  return fieldIn(headers, MACHINE, (reader) => MACHINE_NAME.read(reader));
+  return fieldIn(headers, MACHINE, (reader) => reader.text(MAX_MACHINE_NAME_BYTES));
 }
 
 /** What `read` makes of a field; undefined if it is not there, or is shorter than what is read. */

@@ -8,6 +8,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { notUnderstood } from "../replica/mod.ts";
+import { startOf } from "../replica/short_text.ts";
 import {
   CONSOLE_COMMANDS,
   type ConsoleCommand,
@@ -40,7 +41,7 @@ class Visit implements Listener, Switches {
   hear(line: string): void {
     if (this.#news.length < MAX_LINES) {
       const isLong = line.length > MAX_LINE_CHARACTERS;
-      this.#news.push(isLong ? `${line.slice(0, MAX_LINE_CHARACTERS).toWellFormed()}…` : line);
+      this.#news.push(isLong ? `${startOf(line, MAX_LINE_CHARACTERS)}…` : line);
     } else {
       this.#missed++;
       this.#missedMuch();

@@ -16,6 +16,7 @@ import {
 } from "../../packraft/mod.ts";
 import type { RaftView } from "../raft/mod.ts";
 import { type ReplicaEvent, sentenceOfEvent } from "../replica/mod.ts";
+import { startOf } from "../replica/short_text.ts";
 
 type Subject = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
 
@@ -171,10 +172,4 @@ function textOfRole({ from, to, term, reason }: RoleEvent): string {
   return reason === "election timeout"
     ? "hears from no leader, and asks whether it should stand for election"
     : `asks whether it should stand for election: ${reason}`;
-}
-
-/** As much of the text as fits into `maxBytes`, without half a character at its end. */
-function startOf(text: string, maxBytes: number): string {
-  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(maxBytes));
-  return text.slice(0, read);
 }

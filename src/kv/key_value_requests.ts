@@ -7,6 +7,7 @@ import type { ByteWriter, ClientResponse } from "../../packraft/mod.ts";
 import {
   inPages,
   type LeasedKey,
+  MAX_SHORT_ANSWER_BYTES,
   type OwnRead,
   type OwnRequests,
   type OwnWrite,
@@ -17,9 +18,6 @@ import {
 import { writeDelete, writePut } from "./command.ts";
 import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
 import { partsOfPair } from "./pair_store.ts";
-
-/** A longer value is read only when it can be sent. Else thousands of them could be in memory at once. */
-const READ_AT_ONCE_BYTES = 4 * 1024;
 
 const NO_VALUE = new Uint8Array();
 
@@ -50,7 +48,7 @@ export class KeyValueRequests implements OwnRequests {
     if (request.type === "DataRequest") return this.#pages(seen);
     // Looked up once, because this is half the cost of a short read.
     const value = this.#machine.view(request.key);
-    return value === undefined || value.length <= READ_AT_ONCE_BYTES
+    return value === undefined || value.length <= MAX_SHORT_ANSWER_BYTES
       ? [this.#responseWith(value, seen())]
       : this.#readLater(request.key.slice(), seen); // a view would keep the keys of all other reads
   }

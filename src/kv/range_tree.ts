@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { compareBytes } from "../../packraft/byte_order.ts";
+import { compareBytes, isBeforeEnd } from "../../packraft/byte_order.ts";
 
 /** All keys from `from` to the one before `before`. An empty bound is none. */
 export interface KeyRange {
@@ -85,10 +85,6 @@ function visitAt<Value>(
   if (!hasBegun) return;
   if (isBeforeEnd(key, node.before)) visit(node.value);
   visitAt(node.right, key, haveAllBegun, visit);
-}
-
-function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
-  return end.length === 0 || compareBytes(key, end) < 0;
 }
 
 function visitAll<Value>(node: Subtree<Value>, visit: (value: Value) => void): void {

@@ -12,7 +12,7 @@ import {
   READ_ANSWER,
   SPACE_REPORT,
 } from "../../packraft/mod.ts";
-import { PAUSE } from "../machine/mod.ts";
+import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../machine/mod.ts";
 import type { Moment } from "./leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./pair_ends.ts";
 import { keyLengthAt, startOfKey } from "./pair_records.ts";
@@ -24,8 +24,6 @@ import type { KeyValueState } from "./state.ts";
 const ANSWER_BYTES = 64 * 1024;
 /** Ranges with fewer pairs are read at once, if they fit into one answer. */
 const READ_AT_ONCE = 1_024;
-/** Longer answers are read only when they can be sent. Else thousands of them could be in memory at once. */
-const SHORT_BYTES = 4 * 1024;
 
 /**
  * The answers to a question about ranges: their pairs, up to the given limits.
@@ -34,7 +32,7 @@ const SHORT_BYTES = 4 * 1024;
  * state
  */
 export function answersToRead(read: Read, stateNow: () => KeyValueState): Iterable<Uint8Array> {
-  return readAtOnce(read, stateNow(), SHORT_BYTES) ?? readLater(read, stateNow);
+  return readAtOnce(read, stateNow(), MAX_SHORT_ANSWER_BYTES) ?? readLater(read, stateNow);
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import type { Watch } from "../../packraft/mod.ts";
 import type { Subscription } from "../machine/mod.ts";
-import { compareBytes, isBetween } from "../../packraft/byte_order.ts";
+import { compareBytes, isBeforeEnd, isBetween } from "../../packraft/byte_order.ts";
 import { type Change, ChangeLog, DROPPED } from "./change_log.ts";
 import { keyHash } from "./key_index.ts";
 import { NewsWriter } from "./news_writer.ts";
@@ -132,7 +132,8 @@ const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 
 /** A watch that names nothing is for all keys. */
 function rangesOf({ keys, ranges }: Watch): readonly KeyRange[] {
-  return keys.length + ranges.length === 0 ? [ALL] : disjoint(ranges.filter(isRange));
+  if (keys.length + ranges.length === 0) return [ALL];
+  return disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
 }
 
 class StoreWatcher implements Watcher, Subscription {
@@ -238,10 +239,6 @@ class StoreWatcher implements Watcher, Subscription {
     return this.hashes.some((own, number) => own === hash && isSame(this.watch.keys[number], key)) ||
       this.ranges.some(({ from, before }) => isBetween(key, from, before));
   }
-}
-
-function isRange({ from, before }: KeyRange): boolean {
-  return before.length === 0 || compareBytes(from, before) < 0;
 }
 
 function isSame(a: Uint8Array | undefined, b: Uint8Array): boolean {

@@ -4,6 +4,8 @@
  * @module
  */
 
+/** A longer answer is made only when it can be sent. Else thousands of them could be in memory at once. */
+export const MAX_SHORT_ANSWER_BYTES = 4 * 1024;
 /** About how many bytes of items one message carries: well under the longest frame. */
 const PAGE_BYTES = 256 * 1024;
 /** What an item takes beside its bytes, at most; so that a page has no more items than a message may have. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { inPages, PAUSE } from "./answer_pages.ts";
+export { inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
 export { digestOf } from "./digests.ts";
 export { MachineError, type MachineErrorCode, messageOf, OutdatedProgramError, shownKind } from "./errors.ts";
 export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";

@@ -289,7 +289,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       yield* this.machine.capture();
     } catch (error) {
-      throw this.#broken(`failed to capture its state`, error);
+      throw this.#broken("failed to capture its state", error);
     }
   }
 

@@ -13,6 +13,7 @@ import {
 } from "../../packraft/mod.ts";
 import { type AccessPolicy, OWN_PROCESS, type PairsOfLease } from "../access/mod.ts";
 import type { Limits } from "../config/limits.ts";
+import { MAX_SHORT_ANSWER_BYTES } from "../machine/mod.ts";
 import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
@@ -54,7 +55,7 @@ const REQUEST_OVERHEAD_BYTES = 256;
  * there is room. Without this, two hundred clients that each sent some thousand reads made a node build hundreds of
  * megabytes of answers before it could send the first.
  */
-const ANSWER_BYTES = MEMORY_PER_BYTE * 4 * 1024;
+const ANSWER_BYTES = MEMORY_PER_BYTE * MAX_SHORT_ANSWER_BYTES;
 
 /** About how much memory a subscription takes besides its request, and besides what its machine counts. */
 const SUBSCRIPTION_BYTES = 1024;

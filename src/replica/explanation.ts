@@ -11,6 +11,7 @@ import {
   type VoteReport,
 } from "../../packraft/mod.ts";
 import type { RaftView } from "../raft/mod.ts";
+import { startOf } from "./short_text.ts";
 
 /** What the server itself does not know. */
 export interface Circumstances {
@@ -94,5 +95,5 @@ function votesOf({ part, configuration, id: self }: RaftView): VoteReport[] {
 /** Reasons are short; but one with a long host name in it must not make the answer fail. */
 function cut(text: string): string {
   const isShort = new TextEncoder().encode(text).length <= MAX_REASON_BYTES;
-  return isShort ? text : `${text.slice(0, MAX_REASON_BYTES / 4).toWellFormed()}…`;
+  return isShort ? text : `${startOf(text, MAX_REASON_BYTES / 4)}…`;
 }

@@ -23,6 +23,7 @@ import {
   type WriteResult,
 } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
+import { startOf } from "./short_text.ts";
 
 /** How long a client should wait before it asks again, where waiting helps. */
 const RETRY_AFTER_MS = 20;
@@ -298,13 +299,7 @@ function checkedLength(answer: Uint8Array): number | undefined {
 
 /** The state machine has thrown: it says what is wrong with the bytes of the client. */
 export function refusedByMachine(problem: unknown): ClientResponse {
-  // The cut may split a character. Half of one cannot be encoded, and that would end the node.
-  return error(
-    "badRequest",
-    "notDone",
-    0,
-    messageOf(problem).slice(0, MAX_ERROR_TEXT_BYTES / 4).toWellFormed(),
-  );
+  return error("badRequest", "notDone", 0, startOf(messageOf(problem), MAX_ERROR_TEXT_BYTES));
 }
 
 /** Not every machine tells what happens in it. */

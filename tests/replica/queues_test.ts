@@ -141,6 +141,12 @@ Deno.test("pages of about 256 KiB hold every item once, in order, and all but th
       assertEquals(pages.map(({ more }) => more), pages.map((_, at) => at < pages.length - 1));
       const isTooLong = pages.some((page) => (page.items.length - 1) * (size + 9) > pageBytes);
       assertEquals([isTooLong, pages.some(({ more, items }) => more && items.length === 0)], [false, false]);
+      const perPage = Math.floor(pageBytes / (size + 9)) + 1;
+      assertEquals(
+        pages.at(-1)?.items.length,
+        count % perPage,
+        "the last page is empty only after a full one",
+      );
     }
   }
 });
