@@ -1,12 +1,13 @@
 /**
- * Parses the arguments of a command strictly. Unlike common parsers it never guesses: it does not turn `007` into 7,
- * does not take the word `true` after a flag for its value, and refuses everything unknown.
+ * Parses the arguments of a command with `@std/cli`, but strictly. Left to itself, `parseArgs` guesses: it turns `007`
+ * into 7, takes `-5` for an option, and the word `true` after a flag for the value of that flag. Each of these can be a
+ * key. So it sees such words with a mark in front, and has nothing to guess.
  *
- * `--name value` and `--name=value` mean the same. Nothing after `--` is an option, and neither is an argument such as
- * `-5`.
+ * `--name value` and `--name=value` mean the same. Nothing after `--` is an option.
  *
  * @module
  */
+import { parseArgs } from "@std/cli/parse-args";
 import { suggestion, UsageError } from "./errors.ts";
 
 /** An option of a command. */
@@ -41,47 +42,64 @@ export async function parseArguments(
   hintOf: (name: string) => string | undefined = () => undefined,
   helpPage = "drafty help",
 ): Promise<Arguments> {
-  const known = new Map([...options, HELP_OPTION].map((option) => [option.name, option]));
+  const known = [...options, HELP_OPTION];
+  const names = known.map(({ name }) => name);
+  const end = args.includes("--") ? args.indexOf("--") : args.length;
+  const unknown: string[] = [];
   const positionals: string[] = [];
+  const parsed = parseArgs(args.slice(0, end).map((arg) => withoutDoubt(arg, known)), {
+    boolean: known.filter(({ value }) => value === undefined).map(({ name }) => name),
+    string: known.filter(({ value }) => value !== undefined).map(({ name }) => name),
+    collect: names,
+    // Called for every word that is neither a known option nor the value of one.
+    unknown(arg) {
+      const word = unmarked(arg);
+      (isOption(word) ? unknown : positionals).push(word);
+      return false;
+    },
+  });
+  const [written] = unknown[0]?.split("=") ?? [];
+  if (written !== undefined) {
+    const name = written.replace(/^--?/, "");
+    if (name === "token") throw new UsageError(TOKEN_REFUSAL);
+    const hint = hintOf(name);
+    const near = hint === undefined ? await suggestion(name, names, "--") : `; ${hint}`;
+    throw new UsageError(`unknown option ${written}${near || `; see ${helpPage}`}`);
+  }
+
   const flags = new Set<string>();
   const values = new Map<string, string>();
-  for (let at = 0; at < args.length; at++) {
-    const arg = args[at] ?? "";
-    if (arg === "--") {
-      positionals.push(...args.slice(at + 1));
-      break;
-    }
-    if (!isOption(arg)) {
-      positionals.push(arg);
-      continue;
-    }
-    const [written, ...rest] = arg === "-h" ? ["--help"] : arg.split("=");
-    const option = known.get((written ?? "").replace(/^--/, "").toLowerCase());
-    if (option === undefined) {
-      const name = (written ?? "").replace(/^--?/, "");
-      if (name === "token") throw new UsageError(TOKEN_REFUSAL);
-      const hint = hintOf(name);
-      const near = hint === undefined ? await suggestion(name, [...known.keys()], "--") : `; ${hint}`;
-      throw new UsageError(`unknown option ${written}${near || `; see ${helpPage}`}`);
-    }
-    if (flags.has(option.name) || values.has(option.name)) {
-      throw new UsageError(`--${option.name} is given twice; give it once`);
-    }
-    const inlineValue = rest.length > 0 ? rest.join("=") : undefined;
-    if (option.value === undefined) {
-      if (inlineValue !== undefined) {
-        throw new UsageError(`--${option.name} takes no value; leave "=${inlineValue}" out`);
-      }
-      flags.add(option.name);
-      continue;
-    }
-    const value = inlineValue ?? args[++at];
-    if (value === undefined || value === "" || (inlineValue === undefined && value.startsWith("--"))) {
-      throw new UsageError(`--${option.name} needs a value: --${option.name} ${option.value}`);
-    }
-    values.set(option.name, value);
+  for (const { name, value } of known) {
+    const [given, again] = parsed[name] as (string | boolean)[];
+    if (again !== undefined) throw new UsageError(`--${name} is given twice; give it once`);
+    if (given === true) flags.add(name);
+    if (typeof given !== "string") continue;
+    if (unmarked(given) === "") throw new UsageError(`--${name} needs a value: --${name} ${value}`);
+    values.set(name, unmarked(given));
   }
-  return { positionals, flags, values };
+  return { positionals: [...positionals, ...args.slice(end + 1)], flags, values };
+}
+
+/** Stands in front of every word, value and unknown option, so that `parseArgs` leaves them as they are. */
+const MARK = ":";
+
+/** An argument as `parseArgs` sees it: a known option in its one spelling, or marked. */
+function withoutDoubt(arg: string, known: readonly Option[]): string {
+  if (arg === "-h") return "--help";
+  if (!arg.startsWith("--")) return MARK + arg;
+  const [written = "", ...rest] = arg.split("=");
+  const option = known.find(({ name }) => `--${name}` === written.toLowerCase());
+  if (option === undefined) return `--${MARK}${arg}`; // else `--no-json=1` would mean `--json`
+  if (rest.length === 0) return `--${option.name}`;
+  // `parseArgs` would take any value but `false` for yes.
+  if (option.value === undefined) {
+    throw new UsageError(`--${option.name} takes no value; leave "=${rest.join("=")}" out`);
+  }
+  return `--${option.name}=${MARK}${rest.join("=")}`;
+}
+
+function unmarked(word: string): string {
+  return word.slice(word.indexOf(MARK) + 1);
 }
 
 /** People try this option first. */

@@ -1,0 +1,29 @@
+/** Whatever can be a key or a value arrives as it was typed: `parseArgs` would guess at these. */
+import { assertEquals, assertRejects } from "@std/assert";
+import { parseArguments } from "../../src/cli/arguments.ts";
+import { UsageError } from "../../src/cli/errors.ts";
+
+const OPTIONS = [{ name: "json", summary: "" }, { name: "prefix", value: "TEXT", summary: "" }];
+const WORDS = ["007", "0x10", "1e3", "-5", "-", "true", "false", ":", ":a", "a=b", "a\nb"];
+
+Deno.test("words stay as they are: after a flag, as a value, and after --", async () => {
+  for (const word of WORDS) {
+    for (const prefix of [["--prefix", word], [`--prefix=${word}`]]) {
+      assertEquals(await parseArguments(["--json", word, ...prefix, "", "--", word, "--json"], OPTIONS), {
+        positionals: [word, "", word, "--json"],
+        flags: new Set(["json"]),
+        values: new Map([["prefix", word]]),
+      });
+    }
+  }
+});
+
+Deno.test("no other spelling passes for a known option", async () => {
+  for (const arg of ["--no-json", "--no-prefix=a", "--prefix.a=b", "--=a", "--_", "--__proto__", "-json"]) {
+    await assertRejects(
+      () => parseArguments([arg], OPTIONS),
+      UsageError,
+      `unknown option ${arg.split("=")[0]};`,
+    );
+  }
+});
