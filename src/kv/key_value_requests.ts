@@ -66,12 +66,15 @@ export class KeyValueRequests implements OwnRequests {
     yield this.#responseWith(this.#machine.view(key), seen());
   }
 
-  *#pages(seen: () => Seen): Generator<ClientResponse> {
+  #pages(seen: () => Seen): Generator<ClientResponse> {
     // The walk begins when the first page is taken, so the moment is noted only then.
-    const moment = seen();
-    const bytesOf = (pair: Uint8Array) => pair === PAUSE ? undefined : pair.length;
-    for (const { more, items } of inPages(this.#machine.packedPairs(), bytesOf)) {
-      yield { type: "DataResponse", more, ...moment, pairs: items.map(partsOfPair) };
-    }
+    let moment: Seen | undefined;
+    return inPages<Uint8Array, ClientResponse>({
+      items: () => this.#machine.packedPairs(),
+      bytesOf: (pair) => pair === PAUSE ? undefined : pair.length,
+      pageOf: (pairs, more) => (
+        { type: "DataResponse", more, ...(moment ??= seen()), pairs: pairs.map(partsOfPair) }
+      ),
+    });
   }
 }

@@ -24,6 +24,8 @@ import type { KeyValueState } from "./state.ts";
 const ANSWER_BYTES = 64 * 1024;
 /** Ranges with fewer pairs are read at once, if they fit into one answer. */
 const READ_AT_ONCE = 1_024;
+/** The buffer for the pairs of an answer begins with this size. */
+const FIRST_PAIRS_BYTES = 1_024;
 
 /**
  * The answers to a question about ranges: their pairs, up to the given limits.
@@ -66,7 +68,8 @@ function readAtOnce(
     }
     left -= range.limit === 0 ? count : Math.min(count, range.limit);
     if (left < 0) return undefined;
-    for (const answer of new RangeAnswers(number, range, state.now, leftBytes).of(pairs.walk(part))) {
+    for (const make of new RangeAnswers(number, range, state.now, leftBytes).of(pairs.walk(part))) {
+      const answer = make();
       leftBytes -= answer.length;
       if (leftBytes < 0) return undefined;
       answers.push(answer);
@@ -126,7 +129,7 @@ function* readLater(read: Read, stateNow: () => KeyValueState): Generator<Uint8A
         for (const count of slowCount(walk, now)) {
           yield count === undefined ? PAUSE : countAnswer(number, range, count);
         }
-      } else yield* new RangeAnswers(number, range, now).of(walk);
+      } else for (const make of new RangeAnswers(number, range, now).of(walk)) yield make();
     }
   } finally {
     for (const walk of walks) if (typeof walk !== "number") walk.return(undefined);
@@ -156,7 +159,7 @@ class RangeAnswers {
   readonly #range: Range;
   readonly #now: Moment;
   readonly #answerBytes: number;
-  #pairs = new ByteWriter(1_024);
+  #pairs = new ByteWriter(FIRST_PAIRS_BYTES);
   /** The number of pairs in the writer, and in the range so far. */
   #written = 0;
   #count = 0;
@@ -168,22 +171,25 @@ class RangeAnswers {
     this.#now = now;
   }
 
-  *of(walk: Iterable<SeenPair>): Generator<Uint8Array> {
+  /** Yields what makes the next answer, not the answer: the caller's loop would keep that (`answer_pages.ts`). */
+  *of(walk: Iterable<SeenPair>): Generator<() => Uint8Array> {
     const { limit, select } = this.#range;
+    const finishPart = () => this.#finish(false, false);
     let hasMore = false;
     for (const pair of withPauses(walk, this.#now)) {
       if (pair === undefined) {
-        yield PAUSE;
+        if (this.#written > 0) yield finishPart;
+        yield () => PAUSE;
         continue;
       }
       hasMore = limit > 0 && this.#count === limit;
       if (hasMore) break;
       this.#count++;
-      if (this.#pairs.length > this.#answerBytes) yield this.#finish(false, false);
+      if (this.#pairs.length > this.#answerBytes) yield finishPart;
       this.#written++;
       writePair(this.#pairs, pair, select === "pairs", this.#now);
     }
-    yield this.#finish(true, hasMore);
+    yield () => this.#finish(true, hasMore);
   }
 
   /** Completes a READ_ANSWER of packraft whose pairs are already written. */
@@ -195,8 +201,8 @@ class RangeAnswers {
     writer.varint(this.#count);
     writer.u8(isEnd ? 1 : 0);
     writer.u8(hasMore ? 1 : 0);
-    // A writer that has grown for a long value would stay as large while a slow reader takes its time.
-    if (this.#pairs.capacity > 4 * ANSWER_BYTES) this.#pairs = new ByteWriter(1_024);
+    // A writer that has grown would stay as large while a slow reader takes its time.
+    if (this.#pairs.capacity > FIRST_PAIRS_BYTES) this.#pairs = new ByteWriter(FIRST_PAIRS_BYTES);
     else this.#pairs.reset();
     this.#written = 0;
     return writer.finish();

@@ -25,7 +25,7 @@ export function refused(refusal: Refusal, mutation = 0): Uint8Array {
   return resultOf({ status: "refused", refusal, mutation });
 }
 
-/** One object for all, because a thousand results of each client are kept. */
+/** Made once, because most commands end so. */
 export const DONE = resultOf({});
 /** This version does not understand the command. Nothing was done. */
 export const NOT_UNDERSTOOD = refused("notUnderstood");

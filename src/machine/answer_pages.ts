@@ -1,6 +1,10 @@
 /**
  * A long answer in parts, made one at a time as they are wanted.
  *
+ * Between two parts, nothing here may refer to the last one: hundreds of slow readers would each keep a megabyte. A
+ * generator that waits keeps its variables, and the last value of each `for of` and `yield*`. So all generators on the
+ * way of an answer hand it over as `yield make()`.
+ *
  * @module
  */
 
@@ -18,35 +22,47 @@ const ITEM_BYTES = 8;
  */
 export const PAUSE: Uint8Array<ArrayBuffer> = new Uint8Array();
 
-export interface AnswerPage<Item> {
-  /** Whether another page follows. */
-  readonly more: boolean;
-  readonly items: readonly Item[];
+/** How items become pages. */
+export interface Paging<Item, Page> {
+  /** Called when the first page is wanted. */
+  items(): Iterable<Item>;
+  /** The size of an item; undefined for a pause. */
+  bytesOf(item: Item): number | undefined;
+  /** @param more whether another page follows */
+  pageOf(items: readonly Item[], more: boolean): Page;
+  /** The last page, if one of the above has thrown. Without it, the error goes to the caller. */
+  failed?(error: unknown): Page;
 }
 
 /**
  * At least one page, with nothing in it if there is nothing. A pause ends a page early, and one without items follows if
  * there is another pause right after it. A full page leaves before the next item is taken, so that no item waits for a
  * slow reader. The last page may then be empty.
- *
- * @param bytesOf the size of an item; undefined for a pause
  */
-export function* inPages<Item>(
-  items: Iterable<Item>,
-  bytesOf: (item: Item) => number | undefined,
-): Generator<AnswerPage<Item>> {
-  let page: Item[] = [];
-  let pageBytes = 0;
-  for (const item of items) {
-    const bytes = bytesOf(item);
-    if (bytes !== undefined) {
-      page.push(item);
+export function* inPages<Item, Page>(paging: Paging<Item, Page>): Generator<Page> {
+  let source: Iterator<Item> | undefined;
+  let more = true;
+  const nextPage = (): Page => {
+    source ??= paging.items()[Symbol.iterator]();
+    const page: Item[] = [];
+    for (let pageBytes = 0; pageBytes <= PAGE_BYTES;) {
+      const { done, value } = source.next();
+      more = done !== true;
+      const bytes = more ? paging.bytesOf(value) : undefined;
+      if (bytes === undefined) break;
+      page.push(value);
       pageBytes += bytes + ITEM_BYTES;
-      if (pageBytes <= PAGE_BYTES) continue;
     }
-    yield { more: true, items: page };
-    page = [];
-    pageBytes = 0;
+    return paging.pageOf(page, more);
+  };
+  try {
+    try {
+      while (more) yield nextPage();
+    } finally {
+      if (more) source?.return?.();
+    }
+  } catch (error) {
+    if (paging.failed === undefined) throw error;
+    yield paging.failed(error);
   }
-  yield { more: false, items: page };
 }

@@ -15,12 +15,13 @@ export {
   MAX_CLIENTS,
   MAX_RESULTS_PER_CLIENT,
   MAX_SESSION_BYTES,
+  NO_RESULT,
   type SessionLimits,
   Sessions,
   type SessionWrite,
   type WriteResult,
 } from "./sessions.ts";
-export { lastAppliedIn, NO_RESULT } from "./snapshot_pages.ts";
+export { lastAppliedIn } from "./snapshot_pages.ts";
 export {
   type CommandPlace,
   type EntryPlace,

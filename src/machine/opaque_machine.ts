@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NO_RESULT } from "./snapshot_pages.ts";
+import { NO_RESULT } from "./sessions.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class OpaqueMachine implements StateMachine {

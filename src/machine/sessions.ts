@@ -21,7 +21,7 @@
  *
  * @module
  */
-import { isNameOf, nameOfBytes } from "./byte_names.ts";
+import { bytesOfName, isNameOf, nameOfBytes } from "./byte_names.ts";
 import { KeptResults } from "./kept_results.ts";
 import type { SessionFields } from "./logged_command.ts";
 
@@ -33,10 +33,13 @@ export const MAX_RESULTS_PER_CLIENT = 1_024;
 /** How much all results may take, of all clients together. */
 export const MAX_SESSION_BYTES = 64 * 1024 * 1024;
 /**
- * What a result counts for besides its bytes. One with bytes of its own takes more, up to three times as much. But this
- * number is part of the replicated rule: nodes with another one would forget other results.
+ * What a result counts for besides its bytes. This number is part of the replicated rule: nodes with another one would
+ * forget other results.
  */
 const RESULT_OVERHEAD_BYTES = 128;
+
+/** The result of a command that has nothing to say. */
+export const NO_RESULT = new Uint8Array();
 
 /** What became of a write. */
 export type WriteResult =
@@ -49,7 +52,7 @@ export type WriteResult =
   /** The entry holds no write that this version understands; nothing was done, here or on any node. */
   | { readonly kind: "invalid" };
 
-/** What is kept of a write. `digest` is that of its command, as 32 bits with a sign: it tells a retry from another write. */
+/** What a write has done. `digest` is that of its command, as 32 bits with a sign: it tells a retry from another write. */
 export interface Done {
   readonly kind: "done";
   readonly index: number;
@@ -57,11 +60,19 @@ export interface Done {
   readonly result: Uint8Array;
 }
 
+/** The same, in the form that takes least memory. */
+export interface Kept {
+  readonly index: number;
+  readonly digest: number;
+  /** One character for each byte. An array of bytes would take 200 B more, and could be a view of a larger buffer. */
+  readonly result: string;
+}
+
 /** What is known of one client. */
 export interface Session {
   /** All sequences up to this one are forgotten. */
   forgottenUpTo: number;
-  readonly results: KeptResults<Done>;
+  readonly results: KeptResults<Kept>;
   /** The memory that the results take. */
   bytes: number;
   /** How many times the sessions had been captured when this object was made. */
@@ -168,8 +179,9 @@ export class Sessions {
     if (write.sequence <= session.forgottenUpTo) return { kind: "stale" };
     const result = execute(write);
     const own = this.#ownOf(client);
-    own.results.add(write.sequence, result);
-    this.#count(own, bytesOf(result));
+    const kept = keptOf(result);
+    own.results.add(write.sequence, kept);
+    this.#count(own, bytesOf(kept));
     this.#forgetResults(own, write.answeredUpTo);
     if (this.#bytes > this.#limits.maxBytes) this.#makeRoom(own);
     return result;
@@ -263,11 +275,17 @@ export class Sessions {
 }
 
 /** The memory that a kept result takes. */
-export function bytesOf({ result }: Done): number {
+export function bytesOf({ result }: Kept): number {
   return RESULT_OVERHEAD_BYTES + result.length;
 }
 
+export function keptOf({ index, digest, result }: Omit<Done, "kind">): Kept {
+  return { index, digest, result: result.length === 0 ? "" : nameOfBytes(result) };
+}
+
 /** "Done" would be a lie for any write but the one that was done. */
-function resultOfRetry(known: Done, { digest }: SessionWrite): WriteResult {
-  return known.digest === (digest | 0) ? known : { kind: "taken", index: known.index };
+function resultOfRetry(known: Kept, write: SessionWrite): WriteResult {
+  const { index, digest } = known;
+  if (digest !== (write.digest | 0)) return { kind: "taken", index };
+  return { kind: "done", index, digest, result: bytesOfName(known.result) };
 }

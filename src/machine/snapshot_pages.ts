@@ -31,7 +31,7 @@ import {
 } from "../../packraft/mod.ts";
 import { bytesOfName, nameOfBytes } from "./byte_names.ts";
 import { KeptResults } from "./kept_results.ts";
-import { bytesOf, type Done, type Session, type Sessions } from "./sessions.ts";
+import { bytesOf, type Kept, keptOf, type Session, type Sessions } from "./sessions.ts";
 import type { LoggedTime } from "./state_machine.ts";
 
 const PAGE_BYTES = 64 * 1024;
@@ -132,13 +132,13 @@ function writeSession(writer: ByteWriter, name: string, { forgottenUpTo, results
     writer.varint(sequence);
     writer.varint(index);
     writer.u32(digest >>> 0);
-    writer.bytes(result);
+    writer.bytes(bytesOfName(result));
   }
 }
 
 function readSession(reader: ByteReader): Session {
   const forgottenUpTo = reader.varint();
-  const results = new KeptResults<Done>();
+  const results = new KeptResults<Kept>();
   const count = reader.varint();
   let bytes = 0;
   for (let i = 0; i < count; i++) {
@@ -151,16 +151,11 @@ function readSession(reader: ByteReader): Session {
   return { forgottenUpTo, results, bytes, epoch: 0 };
 }
 
-function readResult(reader: ByteReader): Done {
+function readResult(reader: ByteReader): Kept {
   const index = reader.varint();
   const digest = reader.u32() | 0;
-  const result = reader.bytes(MAX_RESULT_BYTES);
-  // A copy: a few bytes must not hold on to a page.
-  return { kind: "done", index, digest, result: result.length === 0 ? NO_RESULT : result.slice() };
+  return keptOf({ index, digest, result: reader.bytes(MAX_RESULT_BYTES) });
 }
-
-/** The result of a command that has nothing to say. */
-export const NO_RESULT = new Uint8Array();
 
 function requireEnd(reader: ByteReader): void {
   if (reader.remaining > 0) throw malformed(`${reader.remaining} B after the content of a page`);

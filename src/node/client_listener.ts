@@ -60,12 +60,12 @@ const ANSWER_BYTES = MEMORY_PER_BYTE * MAX_SHORT_ANSWER_BYTES;
 /** About how much memory a subscription takes besides its request, and besides what its machine counts. */
 const SUBSCRIPTION_BYTES = 1024;
 /** The same for a long answer that waits for room. */
-const LONG_ANSWER_BYTES = 768;
+const LONG_ANSWER_BYTES = 1536;
 /** The parts of the memory for requests that those two can take. The rest is always there for requests. */
 const SUBSCRIBED_PART = 1 / 2;
 const LONG_ANSWERS_PART = 1 / 4;
 /**
- * The long answers of each connection may keep this much outside that part: the longest question, or a hundred gets. So
+ * The long answers of each connection may keep this much outside that part: the longest question, or seventy gets. So
  * others cannot lock a client out by filling the part.
  */
 const OWN_LONG_ANSWER_BYTES = 128 * 1024;

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { ClientResponse } from "../../packraft/mod.ts";
-import { MAX_SHORT_ANSWER_BYTES, type Seen, type StateMachine } from "../machine/mod.ts";
-import { answerPages, refusedByMachine } from "./responses.ts";
+import { type ClientResponse, MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
+import { inPages, MAX_SHORT_ANSWER_BYTES, PAUSE, type Seen, type StateMachine } from "../machine/mod.ts";
+import { refusedByMachine } from "./responses.ts";
 
 /** An array if the machine had short answers ready, else responses that are made as they are taken. */
 export function answersTo(
@@ -15,30 +15,47 @@ export function answersTo(
 ): Iterable<ClientResponse> {
   try {
     const answers = machine.query(question);
-    if (!Array.isArray(answers)) return answersLater(() => answers, seen);
+    if (!Array.isArray(answers)) return answerPages(() => answers, seen);
     const sizeBytes = answers.reduce((sum, { length }) => sum + length, 0);
     // Long answers that the machine has made at once are dropped, and made anew when there is room.
     if (sizeBytes > MAX_SHORT_ANSWER_BYTES) return askedAgain(question, machine, seen);
-    return [...answerPages(answers, seen())];
+    return [...answerPages(() => answers, seen)];
   } catch (error) {
     return [refusedByMachine(error)];
   }
 }
 
-/** Not a closure in `answersTo`: that would share its scope with the other one, and keep the dropped answers. */
+/** Not a closure in `answersTo`: that would share its scope with the other ones, and keep the dropped answers. */
 function askedAgain(
   question: Uint8Array,
   machine: StateMachine,
   seen: () => Seen,
 ): Generator<ClientResponse> {
-  return answersLater(() => machine.query(question), seen);
+  return answerPages(() => {
+    const answers = machine.query(question);
+    return Array.isArray(answers) ? popped(answers.toReversed()) : answers;
+  }, seen);
+}
+
+/** Empties an array from its end, so that what has been sent can be collected. */
+function* popped(answers: Uint8Array[]): Generator<Uint8Array> {
+  while (answers.length > 0) yield answers.pop() as Uint8Array;
 }
 
 /** The machine is asked when the first page is taken: the age that comes with the answers has to be of that moment. */
-function* answersLater(answers: () => Iterable<Uint8Array>, seen: () => Seen): Generator<ClientResponse> {
-  try {
-    yield* answerPages(answers(), seen());
-  } catch (error) {
-    yield refusedByMachine(error);
-  }
+function answerPages(items: () => Iterable<Uint8Array>, seen: () => Seen): Generator<ClientResponse> {
+  let moment: Seen | undefined;
+  return inPages<Uint8Array, ClientResponse>({
+    items,
+    bytesOf: checkedLength,
+    pageOf: (answers, more) => ({ type: "QueryResponse", more, ...(moment ??= seen()), answers }),
+    failed: refusedByMachine,
+  });
+}
+
+function checkedLength(answer: Uint8Array): number | undefined {
+  if (answer === PAUSE) return undefined;
+  const { length } = answer;
+  if (length <= MAX_ANSWER_BYTES) return length;
+  throw new RangeError(`the state machine gave an answer of ${length} B; ${MAX_ANSWER_BYTES} are allowed`);
 }

@@ -7,21 +7,13 @@ import {
   type ClientRequest,
   type ClientResponse,
   type ClientResponseOf,
-  MAX_ANSWER_BYTES,
   MAX_ERROR_TEXT_BYTES,
   MAX_NODE_ID,
   MAX_PUT_BYTES_AT_ONCE,
   pairBytesOf,
   type PutManyRequest,
 } from "../../packraft/mod.ts";
-import {
-  inPages,
-  messageOf,
-  PAUSE,
-  type ReplicatedState,
-  type Seen,
-  type WriteResult,
-} from "../machine/mod.ts";
+import { messageOf, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
 import { startOf } from "./short_text.ts";
 
@@ -281,20 +273,6 @@ export function notFromHere(): ClientResponse {
 
 export function shuttingDown(outcome: Outcome): ClientResponse {
   return error("shuttingDown", outcome, 0, "this node is stopping; ask another");
-}
-
-/** The answers of a state machine, taken as they are wanted. */
-export function* answerPages(answers: Iterable<Uint8Array>, seen: Seen): Generator<ClientResponse> {
-  for (const { more, items } of inPages(answers, checkedLength)) {
-    yield { type: "QueryResponse", more, ...seen, answers: items };
-  }
-}
-
-function checkedLength(answer: Uint8Array): number | undefined {
-  if (answer === PAUSE) return undefined;
-  const { length } = answer;
-  if (length <= MAX_ANSWER_BYTES) return length;
-  throw new RangeError(`the state machine gave an answer of ${length} B; ${MAX_ANSWER_BYTES} are allowed`);
 }
 
 /** The state machine has thrown: it says what is wrong with the bytes of the client. */

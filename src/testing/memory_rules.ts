@@ -76,7 +76,7 @@ export function keepsCommand(trial: Trial): string | undefined {
   let lent: Uint8Array = new Uint8Array();
   const [host, other] = [trial.make((bytes) => lent = inLargerBuffer(bytes)), trial.make()];
   for (const command of trial.commands) {
-    // A node keeps a result without copying it, and counts only its length. A view would hold on to the whole entry.
+    // The contract lets a node keep a result as it is. A view would change with the memory of the command.
     if (host.apply(command).buffer === lent.buffer) {
       return `the result of ${shown(command)} was a view of the command; give a copy`;
     }

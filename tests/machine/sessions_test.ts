@@ -159,3 +159,11 @@ Deno.test("sessions that were restored are as large as they were", () => {
     [...before.sessions.capture()].map(([name]) => name),
   );
 });
+
+Deno.test("a retry gets every byte of the first result, also from a snapshot", () => {
+  const result = Uint8Array.from({ length: 1_024 }, (_, at) => at);
+  const [before, after] = [new Fixture({}, result), new Fixture()];
+  const first = before.write(1, 1);
+  for (const page of sessionPages(before.sessions.capture())) readSessions(page, after.sessions);
+  assertEquals([before.write(1, 1), after.write(1, 1)], [first, first]);
+});

@@ -131,12 +131,16 @@ for (const count of around(2 * TURN_ENTRIES)) {
   });
 }
 
+function pagesOf<Item>(all: Iterable<Item>, bytesOf: (item: Item) => number) {
+  return inPages({ items: () => all, bytesOf, pageOf: (items, more) => ({ items, more }) });
+}
+
 Deno.test("pages of about 256 KiB hold every item once, in order, and all but the last say that more follows", () => {
   const pageBytes = 256 * 1024;
   for (const size of [1, 4_096, ...around(pageBytes - 9), ...around(pageBytes / 2 - 9)]) {
     for (const count of [0, 1, 2, 3, 4, 200]) {
       const items = Array.from({ length: count }, (_, at) => ({ at, size }));
-      const pages = [...inPages(items, (item) => item.size + 1)];
+      const pages = [...pagesOf(items, (item) => item.size + 1)];
       assertEquals(pages.flatMap((page) => page.items), items);
       assertEquals(pages.map(({ more }) => more), pages.map((_, at) => at < pages.length - 1));
       const isTooLong = pages.some((page) => (page.items.length - 1) * (size + 9) > pageBytes);
@@ -156,7 +160,7 @@ Deno.test("a full page leaves before the next item is made", () => {
   function* items(): Generator<number> {
     for (;;) yield ++madeCount;
   }
-  const [first] = inPages(items(), () => 1024 * 1024);
+  const [first] = pagesOf(items(), () => 1024 * 1024);
   assertEquals([first?.items, madeCount], [[1], 1]);
 });
 

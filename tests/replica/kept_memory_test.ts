@@ -1,0 +1,19 @@
+/** The account of memory counts these with a few bytes, or not at all. So they must really be small. */
+import { assert, assertEquals } from "@std/assert";
+import { testOnProcesses } from "../chaos/registration.ts";
+
+testOnProcesses(
+  "a slow reader keeps nothing of its last page, and a result takes what it counts for",
+  async () => {
+    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["run", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("./kept_memory.ts")],
+    }).output();
+    assert(success, new TextDecoder().decode(stderr));
+    const { readers, waitingReader, result } = JSON.parse(new TextDecoder().decode(stdout));
+
+    // A page has 256 KiB or more.
+    assertEquals(Object.entries<number>(readers).filter(([, bytes]) => bytes > 32 * 1024), []);
+    assert(waitingReader < 2_048, `a long answer that has not begun takes ${waitingReader} B`);
+    assert(result <= 128 + 8, `a result of 8 B takes ${result} B`);
+  },
+);
