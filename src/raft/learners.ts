@@ -2,6 +2,9 @@
  * A new server begins as a learner. It gets everything and counts for nothing. The leader makes it a voter when it has
  * caught up, so the cluster never waits for a server that still has the whole log to load.
  *
+ * It must also have made the leader's state of that log. A learner with another state is told so, and stops. A second
+ * voter with another state would stop the leader instead (`divergence.ts`).
+ *
  * @module
  */
 import { memberOf } from "./configurations.ts";
@@ -9,7 +12,7 @@ import { appendMembers, whyNotYet } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { NodeId } from "./types.ts";
+import type { Member, NodeId } from "./types.ts";
 
 /** Makes a learner a voter when it has caught up. Called when it has acknowledged something. */
 export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
@@ -21,6 +24,7 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   const passMs = state.nowMs - beganMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, beganMs: state.nowMs };
   if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
+  if (!isStateChecked(state, member, progress)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const { members } = state.configuration;
   appendMembers(
@@ -28,4 +32,15 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
     leader,
     members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
   );
+}
+
+/** Waits for equal hashes, but not for ever: under a very fast load, either side may have forgotten the one asked for. */
+function isStateChecked({ nowMs, options }: ServerState, { life }: Member, progress: Progress): boolean {
+  const { agreesUpTo, differsAt } = progress.comparison;
+  if (differsAt > 0) {
+    progress.uncheckedSinceMs = undefined;
+    return false;
+  }
+  progress.uncheckedSinceMs ??= nowMs;
+  return agreesUpTo >= life || nowMs - progress.uncheckedSinceMs >= options.electionTimeoutMs.max;
 }

@@ -56,6 +56,8 @@ export interface Progress {
   /** For a removed member: until when the leader still tells it so. */
   leavesMs: number | undefined;
   readonly comparison: StateComparison;
+  /** For a learner that has caught up: since when it waits for its state to be compared. */
+  uncheckedSinceMs: number | undefined;
 }
 
 interface Inflight {
@@ -115,6 +117,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,
     comparison: { agreesUpTo: 0, isAgreementOld: false, differsAt: 0, unanswered: 0, divergesAt: 0 },
+    uncheckedSinceMs: undefined,
   };
 }
 

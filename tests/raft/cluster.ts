@@ -36,7 +36,8 @@ export class TestCluster {
 
   /** Starts one more node, with the members as they were at the beginning: it is none of them. */
   add(id: NodeId, options: TestOptions = {}): TestServer {
-    const server = new TestServer(id, this.#voters, { random: seededRandom(id), ...options });
+    const usual = { random: seededRandom(id), hashAfter: (index: number) => index };
+    const server = new TestServer(id, this.#voters, { ...usual, ...options });
     this.servers.set(id, server);
     return server;
   }

@@ -4,6 +4,7 @@ import type { NodeId } from "../../src/raft/mod.ts";
 import { StateHashes } from "../../src/raft/state_hashes.ts";
 import { TestCluster } from "./cluster.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, settledLeaderOf, TestServer } from "./harness.ts";
+import { register, shown } from "./members.ts";
 import { appendRequest, appendResponse, eventsOf, logOf, sentOf } from "./messages.ts";
 
 /** The hash of a sound state after an entry, and that of one that has gone wrong. */
@@ -187,6 +188,32 @@ Deno.test("learners are compared too, and their word counts for nothing", () => 
   const states = { 2: sound, 3: wrongFrom(2), 4: wrongFrom(3), 5: wrongFrom(1) };
   const { told, accused } = answerUntilTold(leader, states, 4);
   assertEquals([told, accused.includes(1), accused.includes(4)], [3, false, true]);
+});
+
+/** A cluster of one, and a second node that has just been registered. */
+function growingCluster(hashAfter: ((index: number) => number) | undefined): TestCluster {
+  const cluster = clusterWith(1, 20, {});
+  cluster.add(2, { recall: "new", hashAfter });
+  cluster.change(1, register(2));
+  return cluster;
+}
+
+Deno.test("a learner with another state is told so and gets no vote: as a voter it would stop the leader", () => {
+  const cluster = growingCluster(wrongFrom(7));
+  cluster.wait(5 * ELECTION_MAX_MS);
+  assertEquals(verdicts(cluster).slice(0, 2), [[1, 2, 7], [2, 2, 7]]);
+  assertEquals([cluster.eventsOf("disputed"), shown(cluster.server(1).view.configuration)], [[], "1 2?"]);
+});
+
+Deno.test("a learner with the same state votes after a few heartbeats; one that tells none, after a while", () => {
+  const [same, silent] = [growingCluster(sound), growingCluster(undefined)];
+  const membersAfter = (waitMs: number) =>
+    [same, silent].map((cluster) => {
+      cluster.wait(waitMs);
+      return shown(cluster.server(1).view.configuration);
+    });
+  assertEquals(membersAfter(10 * HEARTBEAT_MS), ["1 2", "1 2?"]);
+  assertEquals(membersAfter(ELECTION_MAX_MS), ["1 2", "1 2"]);
 });
 
 Deno.test("the search halves what is left, and asks only for the entry that decides again", () => {

@@ -27,7 +27,8 @@ function scheduleProperty(rules: Rules, happened: Happened) {
   return fc.property(fc.constantFrom(2, 3), fc.nat(1_000_000), ACTIONS, (size, seed, actions) => {
     const world = new World(size, seed, rules, 2);
     for (const action of actions) world.do(action);
-    world.converge(30 * ELECTION_MAX_MS);
+    // Several times: a learner gets its vote only after some heartbeats have compared its state.
+    for (let round = 0; round < 5; round++) world.converge(30 * ELECTION_MAX_MS);
     happened.committed += world.invariants.committedCount;
     const leader = world.cluster.server(world.cluster.leaders[0] ?? 1);
     const changes = leader.log.filter(({ kind }) => kind === "configuration");
