@@ -31,6 +31,8 @@ interface Ground {
   readonly directory: string;
   /** Does something in a turn of a process. */
   run(platform: Platform, step: () => void): void;
+  /** Makes the present turn of the near one take this long. */
+  hold(forMs: number): void;
   /** Opens a port of the far one. */
   open(): Promise<{ readonly port: Port; readonly number: number }>;
   /** Lets time pass until `isSo`. */
@@ -47,6 +49,7 @@ function denoGround(identity?: TlsIdentity): Ground {
     far: platform,
     directory,
     run: (_platform, step) => step(),
+    hold: (forMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs),
     open: async () => {
       const listener = Deno.listen({ hostname: HOST, port: 0 });
       const number = listener.addr.port;
@@ -82,6 +85,7 @@ function virtualGround(loss: number): Ground {
     far,
     directory: "/data",
     run: (platform, step) => (platform === near ? near : far).handle(step),
+    hold: (forMs) => near.wait(forMs),
     open: () => Promise.resolve({ port: streams.open(far, 7_001), number: 7_001 }),
     until: (what, isSo) => {
       while (!isSo()) assert(queue.runNext(60_000), `did not come about: ${what}`);
@@ -166,6 +170,12 @@ async function connected(ground: Ground, bufferBytes?: number): Promise<[Listene
   return [near, far, port] as [Listener, Listener, Port];
 }
 
+async function pass({ near, run, until }: Ground, delayMs: number): Promise<void> {
+  let isLater = false;
+  run(near, () => near.after(delayMs, () => isLater = true));
+  await until("time passes", () => isLater);
+}
+
 async function close({ far, run, until }: Ground, ends: readonly Listener[], port: Port): Promise<void> {
   let isFree = false;
   for (const { stream } of ends) stream.close();
@@ -198,19 +208,98 @@ contract("time goes on, and a timer rings once, not early, and not at all if it 
   assertGreaterOrEqual(rangMs - beganMs, 19);
 });
 
-contract("what is written comes whole and in order, however it is read, and then the end", async (ground) => {
-  const [near, far, port] = await connected(ground);
-  const sent = Array.from({ length: 90 }, (_, i) => i);
-  for (let at = 0; at < sent.length; at += 30) {
-    const count = near.told.length;
-    ground.run(ground.near, () => near.stream.write(new Uint8Array(sent.slice(at, at + 30))));
-    await ground.until("it is taken", () => near.told.length > count);
-  }
-  ground.run(ground.near, () => near.stream.close());
-  await ground.until("the end comes", () => far.told.length > 0);
-  assertEquals([far.bytes, far.told, near.told], [sent, ["end"], ["taken", "taken", "taken"]]);
-  await close(ground, [far], port);
+contract("a timer that is due can still be cancelled", async (ground) => {
+  const { near, run, hold } = ground;
+  const rings: string[] = [];
+  run(near, () => {
+    near.after(5, () => {
+      rings.push("first");
+      cancel();
+    });
+    const cancel = near.after(6, () => rings.push("second"));
+    hold(20);
+  });
+  await pass(ground, 50);
+  assertEquals(rings, ["first"]);
 });
+
+contract(
+  "all three clocks go on, and the time of day is in whole milliseconds since 1970",
+  async (ground) => {
+    const { near } = ground;
+    const read = () => [near.now(), near.steadyNow(), near.wallNow()];
+    const before = read();
+    await pass(ground, 50);
+    assertEquals(read().map((ms, at) => ms - (before[at] ?? NaN) >= 40), [true, true, true]);
+    assert(Number.isInteger(near.wallNow()) && near.wallNow() > Date.UTC(2001, 0), `${near.wallNow()}`);
+  },
+);
+
+contract("chance gives numbers from all of [0, 1), and bytes of every value", ({ near }) => {
+  // That a value is missing by chance happens once in 10^40 runs.
+  const tenths = new Set(Array.from({ length: 1_000 }, () => Math.floor(near.random() * 10)));
+  assertEquals([...tenths].toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+  const bytes = near.randomBytes(30_000);
+  assertEquals([bytes.length, new Set(bytes).size], [30_000, 256]);
+  return Promise.resolve();
+});
+
+for (const writerSide of ["near", "far"] as const) {
+  const readerSide = writerSide === "near" ? "far" : "near";
+  contract(
+    `what the ${writerSide} end writes comes whole and in order, also if it is read late, and then the end`,
+    async (ground) => {
+      const [near, far, port] = await connected(ground);
+      const [writer, reader] = writerSide === "near" ? [near, far] : [far, near];
+      reader.wantsMore = false;
+      const sent = Array.from({ length: 90 }, (_, i) => i);
+      for (let at = 0; at < sent.length; at += 30) {
+        const count = writer.told.length;
+        ground.run(ground[writerSide], () => writer.stream.write(new Uint8Array(sent.slice(at, at + 30))));
+        await ground.until("it is taken", () => writer.told.length > count);
+      }
+      ground.run(ground[writerSide], () => writer.stream.close());
+      await ground.until("the first bytes come", () => reader.byteCount > 0);
+      await pass(ground, 50);
+      reader.wantsMore = true;
+      ground.run(ground[readerSide], () => reader.readOn());
+      await ground.until("the end comes", () => reader.told.length > 0);
+      assertEquals([reader.bytes, reader.told, writer.told], [sent, ["end"], ["taken", "taken", "taken"]]);
+      await close(ground, [reader], port);
+    },
+  );
+}
+
+contract("a write that waits for a reader breaks when that reader closes", async (ground) => {
+  const [near, far, port] = await connected(ground, 256 * 1024);
+  far.wantsMore = false;
+  ground.run(ground.near, () => near.stream.write(new Uint8Array(FLOOD_BYTES)));
+  await ground.until("some of it comes", () => far.byteCount > 0);
+  ground.run(ground.far, () => far.stream.close());
+  await ground.until("the writer is told", () => near.told.includes("broken"));
+  assertEquals(near.told.filter((what) => what !== "end"), ["broken"]);
+  await close(ground, [near], port);
+});
+
+contract(
+  "a connection that was cancelled tells nothing, and does not stay open at the other end",
+  async (ground) => {
+    const { port, number } = await ground.open();
+    const told: string[] = [];
+    const accepted: Listener[] = [];
+    ground.run(ground.far, () => port.begin((stream) => accepted.push(new Listener(stream)), () => {}));
+    ground.run(ground.near, () => {
+      ground.near.connect(HOST, number, {
+        opened: () => told.push("opened"),
+        failed: () => told.push("failed"),
+      })();
+    });
+    await pass(ground, 200);
+    await ground.until("the other end is told", () => accepted.every((end) => end.told.length > 0));
+    assertEquals(told, []);
+    await close(ground, accepted, port);
+  },
+);
 
 contract("where nobody listens a connection is refused", async (ground) => {
   const { port, number } = await ground.open();
@@ -231,9 +320,7 @@ contract("who does not read slows down who writes", async (ground) => {
   far.wantsMore = false;
   ground.run(ground.near, () => near.stream.write(new Uint8Array(FLOOD_BYTES)));
   await ground.until("some of it comes", () => far.byteCount > 0);
-  let isLater = false;
-  ground.run(ground.near, () => ground.near.after(50, () => isLater = true));
-  await ground.until("time passes", () => isLater);
+  await pass(ground, 50);
   assertEquals(near.told, []);
   far.wantsMore = true;
   ground.run(ground.far, () => far.readOn());

@@ -42,13 +42,15 @@ export class TlsIdentity {
 
   /** Opens a connection to an IP address. */
   connect(address: string, port: number, signal: AbortSignal, traffic: Traffic): Promise<ByteStream> {
-    const socket = connect({
+    const options = {
       host: address,
       port,
       secureContext: this.#context,
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
-    });
+      allowHalfOpen: true, // else the end of the other side closes the socket, with what has not been read
+    };
+    const socket = connect(options);
     socket.setNoDelay(true);
     const abort = () => socket.destroy();
     signal.addEventListener("abort", abort, { once: true });

@@ -174,7 +174,11 @@ export class Process implements Platform {
     const { clock, queue } = this.#parts;
     const setting = ++timer.settings;
     queue.at(clock.trueMs(timer.dueMs - this.#setBackMs), () => {
-      if (timer.settings === setting && this.#timers.delete(timer)) this.handle(timer.run);
+      if (timer.settings !== setting || !this.#timers.has(timer)) return;
+      // While the process is blocked, the timer waits behind other inputs. One of them may still cancel it.
+      this.handle(() => {
+        if (this.#timers.delete(timer)) timer.run();
+      });
     });
   }
 

@@ -11,6 +11,9 @@ import type { Process } from "./process.ts";
 /** Memory for what was written: writers use their buffers again. */
 const ON_THEIR_WAY = new ByteArena();
 
+/** Made once: an error with its stack costs as much as ten events. */
+export const RESET = new Error("Connection reset by peer");
+
 /** Carries what one end does to the other end. */
 export interface Way {
   /** Takes the bytes. Nobody else uses them. */
@@ -103,6 +106,7 @@ export class Stream implements ByteStream {
   end(): void {
     this.#isAtEnd = true;
     this.#give();
+    if (this.isPaced) this.#maybeEndWrite();
   }
 
   /** The connection breaks. */
@@ -141,7 +145,10 @@ export class Stream implements ByteStream {
   readonly #maybeEndWrite = (): void => {
     if (!this.#isWriting || !this.#isOpen) return;
     const { other } = this;
-    if (this.isPaced && other !== undefined && this.#writtenBytes - other.#readBytes > WINDOW_BYTES) return;
+    if (this.isPaced && other !== undefined && this.#writtenBytes - other.#readBytes > WINDOW_BYTES) {
+      if (this.#isAtEnd) this.break(RESET); // nobody will read the rest
+      return;
+    }
     this.#isWriting = false;
     this.#user?.taken(0);
   };

@@ -12,7 +12,7 @@ import type { AcceptFailure, ByteStream, Port } from "../../node/platform.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { End, Network } from "./network.ts";
 import type { Connect, Process } from "./process.ts";
-import { Stream } from "./stream.ts";
+import { RESET, Stream } from "./stream.ts";
 
 /** Lost bytes are sent again after this time, and each further time after twice as long. */
 const RESEND_AFTER_MS = 200;
@@ -20,7 +20,6 @@ const MAX_RESENDS = 8;
 
 /** Made once: an error with its stack costs as much as ten events. */
 const REFUSED = new Error("Connection refused");
-const RESET = new Error("Connection reset by peer");
 
 export class VirtualPort implements Port {
   readonly process: Process;
@@ -103,6 +102,7 @@ export class Streams {
       const far = new Stream(target.process, process);
       join(near, far, there);
       join(far, near, back);
+      if (!isWanted) near.way?.closed(); // it was closed before it had a way
       back.send(() => {
         if (isWanted) opened(near);
       });
