@@ -1,6 +1,6 @@
 /**
  * `deno task fixtures`: keeps what this version writes and says in `tests/fixtures`, for all later ones to read. Run it
- * after a release, and never again for that version.
+ * for the commit that is released, and never again for that version.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * `deno task npm`: makes the client library as an npm package in `build/npm`, out of the same source that Deno runs.
- * `npm publish build/npm` would publish it.
+ * `npm publish ./build/npm` would publish it. Without the dot, npm takes that for a repository on GitHub.
  *
  * Deno itself turns TypeScript into JavaScript and declarations, file by file, so that the version of the one tool that
  * is pinned anyway decides what comes out.
