@@ -286,7 +286,7 @@ export class Stage {
   /** Writes as an ordinary client does, with retries, until it is done. */
   put(key: string, value: string, options: At = {}): void {
     this.#operate(
-      `a client puts ${key} = ${value}`,
+      `a client puts ${key} = ${value.replace(/(?<=^.{40}).+/s, "…")}`,
       key,
       options,
       (done) => this.#client.put(key, done, value),

@@ -421,6 +421,44 @@ testOnLoopback(
   },
 );
 
+testOnLoopback("ClientListener stops reading writes when those that wait fill their share", async () => {
+  await using fixture = new Fixture();
+  const command = new Uint8Array(1024 * 1024);
+  const frame = encodePacket({
+    family: "request",
+    envelope: { transactionId: "t" },
+    message: {
+      type: "SubmitRequest",
+      clientId: new Uint8Array(16),
+      sequence: 1,
+      answeredUpTo: 0,
+      machine: "",
+      command,
+    },
+  });
+  const fitting = memorySharesOf(undefined, 0).requestBytes / command.length;
+  const written = writeAll(await fixture.connect(), concat(Array(fitting + 8).fill(frame)));
+  await fixture.askedFor(fitting);
+  await pause(100);
+  assertEquals(fixture.asked.length, fitting);
+  fixture.answersAtOnce = true;
+  for (const { asker } of [...fixture.asked]) fixture.answer(asker, [PONG]);
+  await Promise.all([written, fixture.askedFor(fitting + 8)]);
+});
+
+testOnLoopback("ClientListener has room for half a MiB of short answers in each turn", async () => {
+  await using fixture = new Fixture();
+  await writeAll(await fixture.connect(), concat(Array(200).fill(ping("t"))));
+  const askers = await fixture.askedFor(200);
+  const answer = { type: "GetResponse", found: true, value: new Uint8Array(4_096), ...AGE } as const;
+  let count = 0;
+  while (fixture.listener.hasRoomForAnswers && count < askers.length) {
+    fixture.answer(askers[count++], [answer]);
+  }
+  assertEquals([count > 120, count <= 128], [true, true], `${count} answers of 4 KiB`);
+  await until(() => fixture.listener.hasRoomForAnswers, "the next turn has room again");
+});
+
 testOnLoopback(
   "ClientListener counts the questions of long answers that wait, and refuses more than their part",
   async () => {
