@@ -25,4 +25,5 @@ export type {
   NodeOptions,
   RunningNode,
 } from "./src/node/mod.ts";
+export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/platform/deno/mod.ts";
 export type { Configuration, Member, MemberAddress, Membership } from "./src/raft/mod.ts";

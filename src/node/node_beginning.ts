@@ -48,11 +48,11 @@ export function hasPast(files: FileSystem, dataDirectory: string): boolean {
 
 /** The replicated state machine before the log has changed it. */
 export function storeOf(
-  { machine, config, levels = FEATURE_LEVELS }: NodeOptions,
+  { machine, config, levels = FEATURE_LEVELS }: Partial<NodeOptions>,
   platform: Pick<Platform, "random">,
 ): ReplicatedState {
   const store = machine === undefined
-    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config.watchHistoryBytes)
+    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchHistoryBytes)
     : new ReplicatedState(machine);
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);
   for (const [at, version] of levels.entries()) requireName(`levels[${at}]`, version, MAX_VERSION_BYTES);

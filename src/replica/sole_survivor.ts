@@ -49,6 +49,13 @@ export function readSurvivor(fileSystem: FileSystem, path: string, store: Replic
   return { inspection, clusterId: owner.clusterId, node: owner.node, store };
 }
 
+/** @throws DataDirectoryError if there is nothing to begin a cluster with */
+export function requireEntries({ inspection: { path, lastIndex, damage: [damage] } }: Survivor): void {
+  if (lastIndex > 0) return;
+  const why = damage === undefined ? "holds no entry" : "holds no entry that can be read";
+  throw new DataDirectoryError(path, `data directory ${path} ${why}: recover the directory of another node`);
+}
+
 export interface NewBeginning {
   /** 32 hex digits that no other cluster has. */
   readonly clusterUid: string;

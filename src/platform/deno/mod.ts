@@ -4,6 +4,14 @@
  * @module
  */
 export { startNode } from "./starting.ts";
+export {
+  freeNameBeside,
+  lockForRecovery,
+  recoverDirectory,
+  type Recovery,
+  type RecoveryOptions,
+  writeBeside,
+} from "./recovering.ts";
 export { type LineLog, lineLog } from "./line_log.ts";
 export type { LogFormat } from "./log_formats.ts";
 export { followFiles, readPrivateText, replacePrivateText } from "./private_files.ts";

@@ -1,0 +1,96 @@
+/** What docs/machines.md advises when a cluster with a machine of its own cannot go on: `recoverDirectory`. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Counter } from "../../examples/counter/counter.ts";
+import {
+  DraftyError,
+  type NodeOptions,
+  parseClusterConfig,
+  recoverDirectory,
+  type RecoveryOptions,
+  type RunningNode,
+  startNode,
+} from "../../node.ts";
+import { DraftyClient } from "../../src/client/mod.ts";
+import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { HOST, pause, testOnLoopback } from "./loopback.ts";
+
+const decoder = new TextDecoder();
+
+/** Two nodes, so that the loss of one is the loss of the majority. */
+class Pair implements AsyncDisposable {
+  readonly directory = Deno.makeTempDirSync({ prefix: "drafty-recovery-" });
+  readonly #ports = freePorts(HOST, 4);
+  readonly #running: RunningNode[] = [];
+
+  addressOf(node: number) {
+    const [peerPort = 0, clientPort = 0] = this.#ports.slice(2 * node - 2);
+    return { host: HOST, peerPort, clientPort };
+  }
+
+  async start(node: number, options: Partial<NodeOptions> = {}): Promise<RunningNode> {
+    const toml = [1, 2].map((id) => {
+      const { peerPort, clientPort } = this.addressOf(id);
+      return `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
+    });
+    const config = parseClusterConfig(toml.join(""), "the test");
+    const usual = { config, node, dataDirectory: `${this.directory}/${node}`, machine: new Counter() };
+    const running = await startNode({ ...usual, log() {}, ...options });
+    this.#running.push(running);
+    return running;
+  }
+
+  connect(): DraftyClient {
+    return new DraftyClient({
+      servers: [{ host: HOST, port: this.addressOf(1).clientPort }],
+      timeoutMs: 20_000,
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#running.map((node) => node.stop()));
+    Deno.removeSync(this.directory, { recursive: true });
+  }
+}
+
+testOnLoopback(
+  "recoverDirectory() makes a cluster of what one node has, once, and others join it",
+  async () => {
+    await using pair = new Pair();
+    const [first, second] = [await pair.start(1), await pair.start(2)];
+    using lost = pair.connect();
+    await lost.submit("5");
+    await lost.snapshot();
+    await lost.submit("2");
+    const lostClusterUid = (await lost.members()).clusterUid;
+    const recover = (options: Partial<RecoveryOptions> = {}) =>
+      recoverDirectory({
+        dataDirectory: `${pair.directory}/1/`,
+        machine: new Counter(),
+        lostClusterUid,
+        ...options,
+      });
+    const codeOf = (options?: Partial<RecoveryOptions>) =>
+      assertThrows(() => recover(options), DraftyError).code;
+
+    assertEquals(codeOf(), "directoryInUse");
+    await Promise.all([first.stop(), second.stop()]);
+    assertEquals(codeOf({ machine: undefined }), "foreignDirectory");
+    assertEquals(codeOf({ lostClusterUid: "0".repeat(32) }), "foreignDirectory");
+    assertEquals(codeOf({ dataDirectory: `${pair.directory}/none` }), "badDirectory");
+    const recovery = recover();
+    assert(recovery !== undefined && Deno.statSync(recovery.keptAs).isDirectory);
+    assertEquals(codeOf(), "foreignDirectory", "a second call would split the new cluster");
+
+    await pair.start(1);
+    using client = pair.connect();
+    const { result, index } = await client.submit("1");
+    assertEquals([decoder.decode(result), index > recovery.index], ["8", true]);
+
+    await client.register(2, pair.addressOf(2));
+    const [machine, members] = [new Counter(), await client.members()];
+    assertEquals(members.clusterUid, recovery.clusterUid);
+    await pair.start(2, { machine, members, dataDirectory: `${pair.directory}/2 anew` });
+    while ((await client.members()).members.some(({ role }) => role !== "voter")) await pause(20);
+    assertEquals(decoder.decode(machine.query()[0]), "8");
+  },
+);
