@@ -34,13 +34,22 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   );
 }
 
-/** Waits for equal hashes, but not for ever: under a very fast load, either side may have forgotten the one asked for. */
-function isStateChecked({ nowMs, options }: ServerState, { life }: Member, progress: Progress): boolean {
+/** A difference that is being looked into begins the wait anew. */
+function isStateChecked(
+  { nowMs, options, rules }: ServerState,
+  { life }: Member,
+  progress: Progress,
+): boolean {
   const { agreesUpTo, differsAt } = progress.comparison;
   if (differsAt > 0) {
     progress.uncheckedSinceMs = undefined;
     return false;
   }
   progress.uncheckedSinceMs ??= nowMs;
-  return agreesUpTo >= life || nowMs - progress.uncheckedSinceMs >= options.electionTimeoutMs.max;
+  return rules.trustsState(
+    agreesUpTo,
+    life,
+    nowMs - progress.uncheckedSinceMs,
+    options.electionTimeoutMs.max,
+  );
 }

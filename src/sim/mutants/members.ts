@@ -59,7 +59,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "promoted-too-early",
     summary: "a learner becomes a voter with its first answer",
     origin: "thesis, 4.2.1: a new server that has everything still to load",
-    rules: { isCaughtUp: () => true },
+    rules: { isCaughtUp: () => true, trustsState: () => true },
     settings: CHURN,
   },
   {
