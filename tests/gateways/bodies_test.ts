@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { BodyReader } from "../../src/gateways/kv_connect/bodies.ts";
-import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+import { Refusal } from "../../src/gateways/http/mod.ts";
 
 function requestOf(byteCount: number, body: BodyInit): Request {
   return new Request("http://node/", { method: "POST", headers: { "content-length": `${byteCount}` }, body });

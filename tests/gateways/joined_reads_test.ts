@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Read } from "../../packraft/mod.ts";
 import { JoinedReads } from "../../src/gateways/kv_connect/joined_reads.ts";
-import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+import { Refusal } from "../../src/gateways/http/mod.ts";
 
 /** A read of ranges that begin with these bytes. */
 function readOf(space: string, ...starts: readonly number[]): Read {

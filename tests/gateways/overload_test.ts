@@ -4,7 +4,7 @@ import { runtimePlatform } from "../../src/client/mod.ts";
 import { LEAST_MEMORY_BYTES } from "../../src/config/limits.ts";
 import type { LogDetails } from "../../src/console/mod.ts";
 import { ClusterStore } from "../../src/gateways/kv_connect/cluster_store.ts";
-import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+import { Refusal } from "../../src/gateways/http/mod.ts";
 import { HOST, testOnLoopback } from "../node/loopback.ts";
 import { HttpCluster } from "./http_node.ts";
 

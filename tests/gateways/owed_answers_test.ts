@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertInstanceOf, assertMatch } from "@std/assert";
 import type { ClientLine } from "../../src/gateways/http/mod.ts";
 import { OwedAnswer, OwedAnswers } from "../../src/gateways/kv_connect/owed_answers.ts";
-import { Refusal } from "../../src/gateways/kv_connect/refusals.ts";
+import { Refusal } from "../../src/gateways/http/mod.ts";
 import { ManualClock } from "./door.ts";
 
 const ROOM_BYTES = 1_000_000;

@@ -18,3 +18,16 @@ export interface Exchange {
   /** Resolves when an answer that is a stream has left, or never will. Of other answers Deno does not tell that. */
   whenSent(): Promise<void>;
 }
+
+/** Counts long answers until they have left, because a client need not take them. */
+export interface AnswerCounter {
+  /**
+   * An answer that counts in `http_answers` until it has left, if it is long. While there is no room it waits, and is
+   * then made again. Rejects with a `Refusal` if no room comes.
+   */
+  countedAnswer(
+    exchange: Exchange,
+    headers: HeadersInit,
+    make: () => Promise<Uint8Array<ArrayBuffer>>,
+  ): Promise<Response>;
+}

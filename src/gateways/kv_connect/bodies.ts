@@ -5,8 +5,8 @@
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
+import { Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
-import { Refusal } from "./refusals.ts";
 
 /** More than an atomic operation may have, so that the answer to a longer one can name the limit that it exceeds. */
 const MAX_BODY_BYTES = 2_000_000;

@@ -18,11 +18,12 @@ import {
   UnauthenticatedError,
 } from "../../client/mod.ts";
 import { StoreCalls } from "../../client/store/mod.ts";
+import { Refusal } from "../http/mod.ts";
 import { Gathering } from "./gathering.ts";
 import { JoinedReads } from "./joined_reads.ts";
-import { badRequest, Refusal } from "./refusals.ts";
+import { badRequest } from "./refusals.ts";
 import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
-import { Turns } from "./turns.ts";
+import { TaskQueue } from "../task_queue.ts";
 
 /**
  * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
@@ -44,8 +45,8 @@ export class ClusterStore implements ConnectStore {
   readonly #token: string | undefined;
   readonly #calls: StoreCalls;
   readonly #forWatches: WatchConnection[] = [];
-  readonly #shortReads = new Turns(SHORT_READ_ENTRIES);
-  readonly #lists = new Turns(LIST_ENTRIES);
+  readonly #shortReads = new TaskQueue(SHORT_READ_ENTRIES);
+  readonly #lists = new TaskQueue(LIST_ENTRIES);
   readonly #reads: Gathering;
   readonly #writes: Gathering;
   readonly #joinedReads: JoinedReads;
@@ -62,11 +63,11 @@ export class ClusterStore implements ConnectStore {
     const after = (delayMs: number, run: () => void) => platform.after(delayMs, run);
     this.#reads = new Gathering(after);
     this.#writes = new Gathering(after);
-    this.#joinedReads = new JoinedReads((read) => this.#readInTurn(this.#shortReads, read));
+    this.#joinedReads = new JoinedReads((read) => this.#readQueued(this.#shortReads, read));
   }
 
   read(read: Read) {
-    if (entriesOf(read) > MAX_RANGES) return this.#readInTurn(this.#lists, read);
+    if (entriesOf(read) > MAX_RANGES) return this.#readQueued(this.#lists, read);
     return this.#reads.run(() => this.#joinedReads.read(read));
   }
 
@@ -103,9 +104,9 @@ export class ClusterStore implements ConnectStore {
   }
 
   /** The time in line counts. Those in front have less left, so none waits there beyond its own time. */
-  async #readInTurn(turns: Turns, read: Read) {
+  async #readQueued(queue: TaskQueue, read: Read) {
     const deadlineMs = this.#platform.now() + PATIENCE_MS;
-    const { ranges } = await turns.run(entriesOf(read), () => {
+    const { ranges } = await queue.run(entriesOf(read), () => {
       const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());
       if (timeoutMs > 0) return told(this.#calls.read(read, { timeoutMs }));
       throw new NotDoneError(`waited ${PATIENCE_MS / 1_000} s behind other reads; nothing was done`);

@@ -10,12 +10,19 @@ import { bearerTokenIn } from "../../access/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import type { ShareReport } from "../../metrics/mod.ts";
 import type { MemoryShares } from "../../node/mod.ts";
-import { type DatabaseMetrics, type Databases, type Exchange, pathOf } from "../http/mod.ts";
+import {
+  type AnswerCounter,
+  type DatabaseMetrics,
+  type Databases,
+  type Exchange,
+  pathOf,
+  Refusal,
+} from "../http/mod.ts";
 import { BodyReader, type CountMore } from "./bodies.ts";
 import { metadataFor } from "./metadata.ts";
 import { OwedAnswer, OwedAnswers } from "./owed_answers.ts";
 import { answerRead } from "./reads.ts";
-import { badRequest, Refusal, refusalOf } from "./refusals.ts";
+import { badRequest, refusalOf } from "./refusals.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
 import { type Visitor, Visitors, type VisitorsOptions } from "./visitors.ts";
 import { answerWrite } from "./writes.ts";
@@ -39,7 +46,7 @@ export interface KvConnectOptions extends VisitorsOptions {
   readonly onOverload?: (why: string) => void;
 }
 
-export class KvConnectGateway implements Databases {
+export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #options: KvConnectOptions;
   readonly #visitors: Visitors;
   readonly #bodies: BodyReader;
@@ -83,10 +90,6 @@ export class KvConnectGateway implements Databases {
     return response;
   }
 
-  /**
-   * An answer that counts in `http_answers` until it has left, if it is long. While there is no room it waits, and is
-   * then made again. Rejects with a {@linkcode Refusal} if no room comes.
-   */
   async countedAnswer(
     { line, whenSent }: Exchange,
     headers: HeadersInit,

@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_RANGES, type Range, type Read, type StoredPair } from "../../../packraft/mod.ts";
-import { Refusal } from "./refusals.ts";
+import { Refusal } from "../http/mod.ts";
 
 type Found = readonly { readonly pairs: readonly StoredPair[] }[];
 

@@ -6,6 +6,4 @@
 export { type Clock, systemClock } from "./clock.ts";
 export { KvConnectGateway, type KvConnectOptions } from "./gateway.ts";
 export { databaseIdOf } from "./metadata.ts";
-export { Refusal } from "./refusals.ts";
 export { type ConnectStore, NotDoneError, UnknownOutcomeError } from "./store.ts";
-export { Turns } from "./turns.ts";

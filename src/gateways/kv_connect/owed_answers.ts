@@ -15,9 +15,8 @@
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import type { ClientLine } from "../http/mod.ts";
+import { type ClientLine, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
-import { Refusal } from "./refusals.ts";
 import { PATIENCE_MS } from "./store.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;

@@ -6,9 +6,9 @@
  */
 import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import type { CallerRequest, Callers } from "../callers.ts";
+import { Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import type { OwedAnswers } from "./owed_answers.ts";
-import { Refusal } from "./refusals.ts";
 import type { ConnectStore } from "./store.ts";
 import { Watches } from "./watches.ts";
 

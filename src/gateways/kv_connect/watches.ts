@@ -7,13 +7,12 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import type { ClientLine } from "../http/mod.ts";
+import { type ClientLine, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
-import { Refusal } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import type { ConnectStore } from "./store.ts";
 

@@ -5,6 +5,7 @@
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
+import type { Refusal } from "../http/mod.ts";
 import type { CountMore } from "./bodies.ts";
 import { AtomicWriteOutputSchema, AtomicWriteStatus, MutationType } from "./datapath_pb.ts";
 import {
@@ -16,7 +17,7 @@ import {
 } from "./hot_messages.ts";
 import { checkWrite } from "./limits.ts";
 import { decodedWrite } from "./messages.ts";
-import { badRequest, type Refusal } from "./refusals.ts";
+import { badRequest } from "./refusals.ts";
 import type { ConnectStore } from "./store.ts";
 import { storedValueOf } from "./values.ts";
 import { checkedVersionOf } from "./versionstamps.ts";

@@ -10,11 +10,10 @@ import { bearerTokenIn } from "../../access/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
 import type { ClusterAdviser } from "../../explanation/advice.ts";
 import type { Target } from "../../explanation/cluster_reports.ts";
-import { fewAtOnce, type Route, sentence } from "../http/mod.ts";
+import { type AnswerCounter, fewAtOnce, type Route, sentence } from "../http/mod.ts";
 import { actionRoutes } from "./action_routes.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
-import type { AnswerCounter } from "./visitor.ts";
 import { Watchers } from "./watchers.ts";
 
 /** Nothing comes from elsewhere, nothing goes there, and nobody can put the page into a frame. */

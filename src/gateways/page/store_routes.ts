@@ -5,8 +5,8 @@
  */
 import { versionstampOf } from "../../../packraft/mod.ts";
 import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
-import { fewAtOnce, type Route } from "../http/mod.ts";
-import { Refusal, Turns } from "../kv_connect/mod.ts";
+import { fewAtOnce, Refusal, type Route } from "../http/mod.ts";
+import { TaskQueue } from "../task_queue.ts";
 import { shownKey, type ShownPair, shownPair, shownValue } from "./shown_pairs.ts";
 import { BadQuestion, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
 
@@ -27,7 +27,7 @@ export function storeRoutes(way: Way): readonly Route[] {
     routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, { request }) => {
       return answer(new StoreCalls(client, way.platform), new URL(request.url).searchParams);
     });
-  const lists = new Turns(LISTS_AT_ONCE);
+  const lists = new TaskQueue(LISTS_AT_ONCE);
   const looking = [
     get("/page/databases", (calls) => calls.spaces()),
     get("/page/keys", (calls, query) => {

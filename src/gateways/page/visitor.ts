@@ -6,22 +6,18 @@
  */
 import { bearerTokenIn } from "../../access/mod.ts";
 import { ClientError, type ClientPlatform, DraftyClient, type ServerAddress } from "../../client/mod.ts";
-import { type Audience, type Route, sentence, type Visit } from "../http/mod.ts";
-import { type KvConnectGateway, Refusal } from "../kv_connect/mod.ts";
+import { type AnswerCounter, type Audience, Refusal, type Route, sentence, type Visit } from "../http/mod.ts";
 
 const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };
 /** The page gives up after five seconds. */
 export const TIMEOUT_MS = 4_000;
-
-/** Counts long answers until they have left: a page of keys can have 800 KB, and a visitor need not take it. */
-export type AnswerCounter = Pick<KvConnectGateway, "countedAnswer">;
 
 /** How to reach nodes from this one, and how to answer. */
 export interface Way {
   /** The node that has the page. */
   readonly self: ServerAddress;
   readonly platform: ClientPlatform;
-  /** Only for the store. The answer to an action is short, and must not be made twice. */
+  /** Only for the store: a page of keys can have 800 KB. The answer to an action is short, and must not be made twice. */
   readonly counter?: AnswerCounter | undefined;
 }
 

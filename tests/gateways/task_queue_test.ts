@@ -1,12 +1,12 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { Turns } from "../../src/gateways/kv_connect/turns.ts";
+import { TaskQueue } from "../../src/gateways/task_queue.ts";
 
-Deno.test("so many have their turn at once, the others in their order, also after one that fails", async () => {
-  const turns = new Turns(2);
+Deno.test("so many tasks run at once, the others in their order, also after one that fails", async () => {
+  const queue = new TaskQueue(2);
   const begun: number[] = [];
   const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
   const results = ends.map(({ promise }, i) =>
-    turns.run(1, () => {
+    queue.run(1, () => {
       begun.push(i);
       return promise;
     })
@@ -22,11 +22,11 @@ Deno.test("so many have their turn at once, the others in their order, also afte
 });
 
 Deno.test("light tasks do not pass a heavy one that waits, and one without weight never waits", async () => {
-  const turns = new Turns(10);
+  const queue = new TaskQueue(10);
   const begun: string[] = [];
   const first = Promise.withResolvers<void>();
   const run = (name: string, weight: number, ended = Promise.resolve()) =>
-    turns.run(weight, () => {
+    queue.run(weight, () => {
       begun.push(name);
       return ended;
     });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export class Turns {
+export class TaskQueue {
   #free: number;
   readonly #waiting: { readonly weight: number; readonly begin: () => void }[] = [];
 
