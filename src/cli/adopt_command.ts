@@ -3,15 +3,13 @@
  *
  * @module
  */
-import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 import { Store } from "../kv/mod.ts";
 import { OpaqueMachine, ReplicatedState } from "../machine/mod.ts";
 import { readSurvivor } from "../replica/sole_survivor.ts";
 import { adoptDirectory } from "../storage/adoption.ts";
-import { surveyDirectory } from "../storage/directory_survey.ts";
 import { onDirectory } from "./data_directory_argument.ts";
-import { summaryOf } from "./directory_summary.ts";
+import { otherMachineIn, summaryOf } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 import { showReading } from "./shown_reading.ts";
 
@@ -46,9 +44,6 @@ export const runAdopt = onDirectory("adopt", (path, given, io) => {
 
 /** The command can adopt a directory without the code of its state machine. */
 function stateFor(fileSystem: DenoFileSystem, path: string): ReplicatedState {
-  const owner = fileSystem.kindOf(path) === "directory" ? surveyDirectory(fileSystem, path).owner : undefined;
-  const { machineName = "" } = owner ?? {};
-  return machineName === "" || machineName === KEY_VALUE_NAME
-    ? new Store()
-    : new ReplicatedState(new OpaqueMachine(machineName));
+  const machineName = otherMachineIn(fileSystem, path);
+  return machineName === undefined ? new Store() : new ReplicatedState(new OpaqueMachine(machineName));
 }

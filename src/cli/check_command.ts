@@ -4,10 +4,12 @@
  *
  * @module
  */
+import { decodeMembership } from "../../packraft/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import { describeDamage } from "../storage/errors.ts";
 import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
 import { onDirectory } from "./data_directory_argument.ts";
+import { extentOf } from "./directory_summary.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
 import { sizeOf } from "./render.ts";
@@ -46,12 +48,16 @@ function problemsOf(inspection: Inspection): Problem[] {
 }
 
 function textOf(inspection: Inspection, problems: readonly Problem[]): string[] {
-  const { path, owner, segments, snapshots, tear, copied, superfluous, lastIndex, recall } = inspection;
-  const whose = owner === undefined ? "" : `, node ${owner.node} of cluster "${owner.clusterId}"`;
+  const { path, owner, segments, snapshots, tear, copied, superfluous, recall } = inspection;
+  const uid = clusterUidOf(inspection);
+  const whose = owner === undefined
+    ? ""
+    : `, node ${owner.node} of cluster "${owner.clusterId}"${uid && ` (uid ${uid})`}`;
   const bytes = [...segments, ...snapshots].reduce((sum, file) => sum + file.bytes, 0);
   const lines = [
     `${path}${whose}: ${counted(segments.length, "segment")}, ${counted(snapshots.length, "snapshot")}, ` +
-    `${sizeOf(bytes)}, entries up to ${lastIndex}`,
+    sizeOf(bytes),
+    extentOf(inspection),
   ];
   if (tear !== undefined) {
     lines.push(
@@ -66,6 +72,12 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
     lines.push(`${counted(problems.length, "problem")}${next}`);
   } else lines.push(VERDICTS[recall]);
   return lines;
+}
+
+/** The first segment of a cluster is older than its uid, which then stands in an entry only. "" if there is none. */
+function clusterUidOf({ owner, entries }: Inspection): string {
+  const last = entries.findLast(({ kind }) => kind === "configuration");
+  return last === undefined ? owner?.clusterUid ?? "" : decodeMembership(last.data).clusterUid;
 }
 
 const NEXT_AFTER_LOSS = "started again, the node fetches what it lacks from the others";
@@ -85,9 +97,12 @@ function jsonOfInspection(inspection: Inspection, problems: readonly Problem[]):
     ok: problems.length === 0,
     path,
     cluster: owner?.clusterId ?? null,
+    clusterUid: clusterUidOf(inspection) || null,
     node: owner?.node ?? null,
     recall,
     lastIndex,
+    lastTerm: inspection.lastTerm,
+    commitIndex: inspection.commitIndex,
     segments: segments.length,
     snapshots: snapshots.length,
     bytes: [...segments, ...snapshots].reduce((sum, file) => sum + file.bytes, 0),

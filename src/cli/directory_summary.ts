@@ -3,23 +3,27 @@
  *
  * @module
  */
+import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import type { Survivor } from "../replica/sole_survivor.ts";
+import { surveyDirectory } from "../storage/directory_survey.ts";
 import { describeDamage } from "../storage/errors.ts";
+import type { FileSystem } from "../storage/file_system.ts";
+import type { Inspection } from "../storage/inspect.ts";
 import { counted, duration } from "../explanation/phrases.ts";
 import { sizeOf } from "./render.ts";
 
 /** The owner of the directory, its content, its age and its damage. */
 export function summaryOf({ inspection, clusterId, node, store }: Survivor, nowMs: number): string {
-  const { path, lastIndex, commitIndex, writtenMs, copied, damage: [damage] } = inspection;
+  const { path, writtenMs, copied, damage: [damage] } = inspection;
   const { itemCount, name } = store.machine;
-  const what = itemCount === undefined ? `the state machine "${name}"` : counted(itemCount, "pair");
+  const what = itemCount === undefined
+    ? `the state machine "${name}"`
+    : `${counted(itemCount, "pair")}, ${sizeOf(store.approximateBytes)}`;
   const uid = store.configuration?.clusterUid ?? "";
   const lines = [
     `${path}: node ${node} of cluster "${clusterId}"${uid === "" ? "" : ` (uid ${uid})`}`,
-    `  ${what}, ${sizeOf(store.approximateBytes)}`,
-    `  entries up to ${lastIndex}, ${
-      commitIndex === 0 ? "none of them" : `up to ${commitIndex}`
-    } known to be committed`,
+    `  ${what}`,
+    `  ${extentOf(inspection)}`,
   ];
   if (writtenMs > 0) {
     const age = duration(Math.max(0, nowMs - writtenMs));
@@ -28,4 +32,17 @@ export function summaryOf({ inspection, clusterId, node, store }: Survivor, nowM
   if (copied !== undefined) lines.push(`  copied or put back: ${copied}`);
   if (damage !== undefined) lines.push(`  damaged: ${describeDamage(damage)}`);
   return lines.map((line) => line + "\n").join("");
+}
+
+/** How far a log goes. Of two logs, the one whose last entry has the higher term is ahead, however short it is. */
+export function extentOf({ lastIndex, lastTerm, commitIndex }: Inspection): string {
+  const committed = commitIndex === 0 ? "none of them" : `up to ${commitIndex}`;
+  return `entries up to ${lastIndex} of term ${lastTerm}, ${committed} known to be committed`;
+}
+
+/** The name of the state machine of a directory, unless that is the key-value store, or no file says it. */
+export function otherMachineIn(fileSystem: FileSystem, path: string): string | undefined {
+  const owner = fileSystem.kindOf(path) === "directory" ? surveyDirectory(fileSystem, path).owner : undefined;
+  const { machineName = "" } = owner ?? {};
+  return machineName === "" || machineName === KEY_VALUE_NAME ? undefined : machineName;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { type ClusterMembers, type MemberAddress, nameOf } from "../client/mod.ts";
+import { DEFAULT_TIMEOUT_MS } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { jsonLine, snakeCase } from "./json.ts";
@@ -21,7 +22,9 @@ export async function ping({ client, io, isJson }: ActionContext): Promise<numbe
   return EXIT_CODES.done;
 }
 
-export async function snapshot({ client, io, isJson }: ActionContext): Promise<number> {
+export async function snapshot({ client, io, isJson, given }: ActionContext): Promise<number> {
+  // The ten minutes of this command are for a large state, not for a node that is down.
+  if (!given.values.has("timeout")) await client.ping({ timeoutMs: DEFAULT_TIMEOUT_MS });
   const { node, index, totalBytes } = await client.snapshot();
   io.out(
     isJson

@@ -18,10 +18,10 @@ import {
   requireEntries,
   type Survivor,
 } from "../replica/sole_survivor.ts";
-import { DataDirectoryError } from "../storage/errors.ts";
+import { DataDirectoryError, IdentityError } from "../storage/errors.ts";
 import { FileSystemError } from "../storage/file_system.ts";
 import { onDirectory } from "./data_directory_argument.ts";
-import { summaryOf } from "./directory_summary.ts";
+import { otherMachineIn, summaryOf } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { sizeOf } from "./render.ts";
@@ -35,6 +35,13 @@ export const runRecover = onDirectory("recover", async (path, given, io) => {
     return EXIT_CODES.done;
   }
   using _lock = lockOf(fileSystem, path);
+  const machineName = otherMachineIn(fileSystem, path);
+  if (machineName !== undefined) {
+    throw new IdentityError(
+      `${path}: belongs to the state machine "${machineName}": call recoverDirectory() in the program that runs ` +
+        "that one (docs/machines.md)",
+    );
+  }
   const survivor = showReading(io, (files) => readSurvivor(files, path, new Store()));
   io.out(summaryOf(survivor, Date.now()));
   requireEntries(survivor);

@@ -5,16 +5,16 @@
  * Each state has a hash. With every request a leader asks for the hash after one entry, and compares the answer with
  * its own hash. If they differ, the leader asks for the hash halfway between that entry and the last one after which
  * both were equal, and so on. After a few heartbeats it knows the first entry after which the states differ. The
- * majority decides who is wrong: if it agrees with the leader, the leader tells the follower; if it does not, the
- * leader itself has diverged. A server that has diverged stops.
+ * majority decides who is wrong: if it agrees with the leader, the leader tells the follower; if it agrees on
+ * another state, the leader itself has diverged. A server that has diverged stops.
  *
  * A follower that starts again makes its state anew, and may make another one of the same entries: its program may have
  * changed. So the search first asks again for the last entry after which both were equal.
  *
- * If two voters differ, or two and two, there is no majority, and either state may be the only good one. Then the
- * leader stops, because its state is the one that clients see, and tells nobody that they are wrong. Each start makes
- * the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again once it has led,
- * and stopped.
+ * If two voters differ, or two and two, or each from all others, there is no majority, and any state may be the only
+ * good one. Then the leader stops, because its state is the one that clients see, and tells nobody that they are wrong.
+ * Each start makes the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again
+ * once it has led, and stopped.
  *
  * The same holds if the voters that could settle it are gone. The leader waits for them as long as a restart takes.
  *
@@ -76,18 +76,23 @@ export function compareStates(
   const forgottenUpTo = Math.min(state.stateHashes.lastingAfter, compared.differsAt - 1);
   if (forgottenUpTo >= compared.agreesUpTo) searchAfter(compared, forgottenUpTo);
   const isFirst = !compared.isAgreementOld && compared.differsAt - compared.agreesUpTo === 1;
-  if (isConfirmed && isFirst) judge(state, leader, from, compared);
+  if (!isConfirmed || !isFirst) return;
+  compared.firstOtherHash = stateHash;
+  judge(state, leader, from, compared);
 }
 
 function noteDifference(compared: StateComparison, index: number): void {
   if (index <= compared.agreesUpTo) searchAfter(compared, 0);
   else if (compared.differsAt === 0) compared.isAgreementOld = true;
-  if (compared.differsAt === 0 || index < compared.differsAt) compared.differsAt = index;
+  if (compared.differsAt > 0 && index >= compared.differsAt) return;
+  compared.differsAt = index;
+  compared.firstOtherHash = undefined;
 }
 
 function noteAgreement(compared: StateComparison, index: number): void {
   // The states are equal where they differed: the follower has ended, and has come back with the right state.
   if (index >= compared.differsAt) compared.differsAt = 0;
+  if (index >= compared.toldAt) compared.toldAt = 0;
   if (index >= compared.agreesUpTo) searchAfter(compared, index);
 }
 
@@ -125,21 +130,27 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   const own = voters.includes(state.id) ? 1 : 0;
   const agree = views.filter((view) => view?.differsAt === 0 && view.agreesUpTo >= index).length + own;
   const differing = voters.filter((voter) => (leader.progress.get(voter)?.comparison.differsAt ?? 0) > 0);
+  const alike = views.filter((view) =>
+    view?.differsAt === index && view.firstOtherHash === compared.firstOtherHash
+  );
   if (agree >= state.quorum) {
     compared.divergesAt = index;
     state.outbox.tell({ kind: "diverged", node: from, index });
-  } else if (differing.length >= state.quorum) {
+  } else if (alike.length >= state.quorum) {
     state.outbox.tell({ kind: "diverged", node: state.id, index });
   } else if (differing.length > 0 && !mayLearnMore(state, leader, index)) {
     state.outbox.tell({ kind: "disputed", by: differing, index });
   }
 }
 
-/** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
+/** Whether some voter has not shown its state after this entry, or where it begins to differ, and is likely to soon. */
 function mayLearnMore(state: ServerState, leader: Leader, index: number): boolean {
   const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
-  return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs }]) =>
-    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs
+  return [...leader.progress].some(
+    ([node, { comparison: { differsAt, agreesUpTo, firstOtherHash }, heardMs }]) => {
+      const isOpen = differsAt === 0 ? agreesUpTo < index : firstOtherHash === undefined;
+      return isOpen && state.voters.includes(node) && heardMs >= sinceMs;
+    },
   );
 }
 
@@ -148,7 +159,9 @@ function mayLearnMore(state: ServerState, leader: Leader, index: number): boolea
  * has ended and comes back with the right state, a second message would end it again for nothing.
  */
 export function noteVerdictSent(compared: StateComparison): void {
-  if (compared.divergesAt > 0) Object.assign(compared, { differsAt: 0, divergesAt: 0 });
+  if (compared.divergesAt > 0) {
+    Object.assign(compared, { differsAt: 0, divergesAt: 0, toldAt: compared.divergesAt });
+  }
 }
 
 /**

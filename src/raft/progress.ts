@@ -73,10 +73,14 @@ export interface StateComparison {
   isAgreementOld: boolean;
   /** The lowest index after which they are known to differ, or 0. */
   differsAt: number;
+  /** The follower's hash after that entry, once it is certain that the entry is the first; else undefined. */
+  firstOtherHash: number | undefined;
   /** How many answers in a row did not have the hash that was asked for. */
   unanswered: number;
   /** Set when it is certain that the follower's state is the wrong one: the first entry after which it is. */
   divergesAt: number;
+  /** The same after the follower was told, until it shows the right state. For people who ask why it has stopped. */
+  toldAt: number;
 }
 
 /** A snapshot on its way to a follower. */
@@ -116,7 +120,15 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     doubt: undefined,
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,
-    comparison: { agreesUpTo: 0, isAgreementOld: false, differsAt: 0, unanswered: 0, divergesAt: 0 },
+    comparison: {
+      agreesUpTo: 0,
+      isAgreementOld: false,
+      differsAt: 0,
+      firstOtherHash: undefined,
+      unanswered: 0,
+      divergesAt: 0,
+      toldAt: 0,
+    },
     uncheckedSinceMs: undefined,
   };
 }

@@ -279,6 +279,7 @@ export class RaftServer {
       configuration: state.configuration,
       committedConfiguration: state.committedConfiguration,
       progress: role.name === "leader" ? role.progress : undefined,
+      knownLevels: state.levels,
       part: role,
       ageMs: ageMsOf(state),
       nowMs: state.nowMs,

@@ -10,7 +10,10 @@ import {
   type Member,
   type VoteReport,
 } from "../../packraft/mod.ts";
+import type { ReplicatedState } from "../machine/mod.ts";
 import type { RaftView } from "../raft/mod.ts";
+import { membersBelow } from "./level_gate.ts";
+import { nodeList } from "./sentences.ts";
 import { startOf } from "./short_text.ts";
 
 /** What the server itself does not know. */
@@ -56,6 +59,31 @@ export function explanationOf(
     votes: votesOf(view),
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(cut) }),
   };
+}
+
+/** What only a leader knows of the others: who was told that its state is wrong, and who holds an upgrade back. */
+export function findingsOf(
+  view: RaftView,
+  { programName, levels }: Pick<ReplicatedState, "programName" | "levels">,
+): string[] {
+  if (view.progress === undefined) return [];
+  const wrong = [...view.progress].filter(([, { comparison }]) => comparison.toldAt > 0);
+  const since = Math.min(...wrong.map(([, { comparison }]) => comparison.toldAt));
+  const level = view.configuration.levels?.length ?? 0;
+  const older = level < levels.length ? membersBelow(level + 1, view) : [];
+  return [
+    ...wrong.length === 0 ? [] : [
+      `it has told ${
+        nodeList(wrong.map(([id]) => id))
+      } to stop, for a state that differs from that of the majority ` +
+      `since entry ${since}`,
+    ],
+    ...older.length === 0 ? [] : [
+      `it refuses the new commands of ${programName} ${levels[level]} until that version runs on ${
+        nodeList(older)
+      }`,
+    ],
+  ];
 }
 
 function readsOf({ part }: RaftView): { readsUnconfirmed: number; readsUnapplied: number } {

@@ -6,7 +6,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState } from "../machine/mod.ts";
-import type { RaftServer } from "../raft/mod.ts";
+import type { NodeId, RaftServer, RaftView } from "../raft/mod.ts";
 import { levelIsRising, needsHigherLevel, notLeader, refusedByMachine, unknownCommand } from "./responses.ts";
 
 /** The answer to a command that must not be proposed; undefined if it may be. */
@@ -33,5 +33,12 @@ export function refusalOfCommand(
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
   return neededVersion === undefined
     ? unknownCommand(machine.name, command)
-    : needsHigherLevel(programName, neededVersion);
+    : needsHigherLevel(programName, neededVersion, membersBelow(level, raft.view()));
+}
+
+/** The other members that have not said that they know a level. */
+export function membersBelow(level: number, { id: self, configuration, knownLevels }: RaftView): NodeId[] {
+  return configuration.members.map(({ id }) => id).filter((id) =>
+    id !== self && (knownLevels.get(id) ?? 0) < level
+  );
 }

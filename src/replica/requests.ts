@@ -8,7 +8,7 @@ import type { ClientResponse, ClientResponseOf, MachineField } from "../../packr
 import type { Accepted, RaftEvent, RaftServer, Refused } from "../raft/mod.ts";
 import type { ReplicaRequest, RequestDesk } from "./asked.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
-import { explanationOf } from "./explanation.ts";
+import { explanationOf, findingsOf } from "./explanation.ts";
 import { newsFor, NewsStream } from "./news_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
@@ -115,11 +115,12 @@ export class Requests<Asker> {
 
   /** What this node knows, and why it does what it does. */
   explanation(): ClientResponseOf<"ExplainResponse"> {
-    return explanationOf(this.#raft.view(), {
+    const view = this.#raft.view();
+    return explanationOf(view, {
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       isDiskFull: this.#options.isDiskFull(),
-      warnings: this.#options.hostFacts().warnings,
+      warnings: [...this.#options.hostFacts().warnings, ...findingsOf(view, this.#options.store)],
       oldestWrite: this.writes.oldest,
       waitingWrites: this.writes.size,
     });

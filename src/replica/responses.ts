@@ -15,6 +15,7 @@ import {
 } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
+import { nodeList } from "./sentences.ts";
 import { startOf } from "./short_text.ts";
 
 /** How long a client should wait before it asks again, where waiting helps. */
@@ -200,9 +201,15 @@ export function busy(limit: number): ClientResponse {
 }
 
 /** Some member would not understand this command. */
-export function needsHigherLevel(program: string, neededVersion: string): ClientResponse {
+export function needsHigherLevel(
+  program: string,
+  neededVersion: string,
+  older: readonly NodeId[],
+): ClientResponse {
+  // If all have said that they know it, one of them has been silent since.
+  const whom = older.length === 0 ? "them all" : nodeList(older);
   const message =
-    `not every member knows this command yet: start them all with ${program} ${neededVersion} or later`;
+    `not every member knows this command yet: start ${whom} with ${program} ${neededVersion} or later`;
   return error("notNow", "notDone", 0, message, "levelTooLow");
 }
 

@@ -328,7 +328,7 @@ function whyRejoining(recall: Recall): string {
 }
 
 /** "node 2", "nodes 2 and 3". */
-function nodeList(nodes: readonly number[]): string {
+export function nodeList(nodes: readonly number[]): string {
   const last = nodes.at(-1);
   if (last === undefined) return "nobody";
   const rest = nodes.slice(0, -1);

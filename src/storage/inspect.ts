@@ -78,8 +78,9 @@ export interface Inspection {
   readonly lockProblem: string | undefined;
   /** Why the files may be older than what the node promised: a start asks the other nodes. */
   readonly copied: string | undefined;
-  /** The last entry that can be relied on, and the hard state. */
+  /** The last entry that can be relied on, its term, and the hard state. */
   readonly lastIndex: number;
+  readonly lastTerm: number;
   readonly hardState: RecoveredLog["hardState"];
   /** Entries up to this one were known to be committed when the last batch was written. */
   readonly commitIndex: number;
@@ -159,6 +160,7 @@ export function inspectDirectory(
     lockProblem: lockProblemOf(fileSystem, path),
     copied,
     lastIndex,
+    lastTerm: (log.entries.at(-1) ?? log.base).term,
     hardState: log.hardState,
     commitIndex: Math.max(restored.info?.index ?? 0, Math.min(log.mark.commitIndex, lastIndex)),
     writtenMs: log.mark.writtenMs,

@@ -47,7 +47,8 @@ directoryTest(
     const found = JSON.parse((await run("check", `${path}/`, "--json")).out);
     assertSpelling(found);
     const { ok, last_index: lastIndex, recall, node } = found;
-    assertEquals([ok, lastIndex, recall, node], [true, 31, "whole", 3]);
+    assertEquals([ok, lastIndex, found.last_term, recall, node], [true, 31, 2, "whole", 3]);
+    assertStringIncludes(out, "\nentries up to 31 of term 2, none of them known to be committed\n");
     assertEquals(contentOf(path), before);
   },
 );

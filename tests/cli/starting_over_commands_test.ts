@@ -43,7 +43,7 @@ directoryTest("drafty adopt shows what a copy has, and trusts it when it is told
   assertEquals(shown, [
     `${path}: node 3 of cluster "shop"`,
     "  30 pairs, 404 B",
-    "  entries up to 31, none of them known to be committed",
+    "  entries up to 31 of term 2, none of them known to be committed",
     "  written last …",
     "  copied or put back: its lock file is not the one it was made with",
     "If node 3 has run anywhere since these files were copied,",

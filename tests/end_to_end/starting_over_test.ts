@@ -108,7 +108,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     const { code, output } = await runDrafty(["recover", directory, "--yes"]);
     assertEquals(code, 0, output);
     assertMatch(output, /node 1 of cluster "chaos" \(uid [0-9a-f]{32}\)/);
-    assertMatch(output, /entries up to \d+, up to \d+ known to be committed/);
+    assertMatch(output, /entries up to \d+ of term \d+, up to \d+ known to be committed/);
     assertMatch(output, /20 pairs/);
     assertMatch(output, /the old directory is kept as .*before-recovery-/);
     await first.start();

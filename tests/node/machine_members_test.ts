@@ -11,7 +11,7 @@ import { HOST, pause, testOnLoopback } from "./loopback.ts";
 const decoder = new TextDecoder();
 
 testOnLoopback(
-  "a new member with another state machine ends, harms nobody, and joins with the right one",
+  "a new member with another state machine, or a faulty one, ends, harms nobody, and joins with the right one",
   async () => {
     const [peerPort, port = 0, newPeerPort = 0, newPort = 0] = freePorts(HOST, 4);
     const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
@@ -44,11 +44,21 @@ testOnLoopback(
         /^node 2 runs the state machine "key-value", and most voters "counter"; .* keep it/,
       );
 
+      const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
+      const end = await (await start("right", { members, machine: faulty })).ended;
+      assertEquals([end.error?.code, await roleOfNew()], ["diverged", "learner"]);
+      const warnings = async () => (await client.explain()).warnings ?? [];
+      assertMatch(
+        `${await warnings()}`,
+        /^it has told node 2 to stop, for a state that differs .* since entry \d+$/,
+      );
+
       const machine = new Counter();
       await start("right", { members, machine });
       while (await roleOfNew() !== "voter") await pause(20);
       assertEquals(decoder.decode((await client.submit("2")).result), "7");
       while (decoder.decode(machine.query()[0]) !== "7") await pause(20);
+      while ((await warnings()).length > 0) await pause(20);
     } finally {
       await Promise.all(running.map((node) => node.stop()));
       Deno.removeSync(directory, { recursive: true });

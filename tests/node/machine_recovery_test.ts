@@ -77,6 +77,12 @@ testOnLoopback(
     assertEquals(codeOf({ machine: undefined }), "foreignDirectory");
     assertEquals(codeOf({ lostClusterUid: "0".repeat(32) }), "foreignDirectory");
     assertEquals(codeOf({ dataDirectory: `${pair.directory}/none` }), "badDirectory");
+    const damaged = `${pair.directory}/2/log-0000000000000001.pack`;
+    const bytes = Deno.readFileSync(damaged);
+    // In the last write. The node has sealed its log after that, so this is no torn tail.
+    Deno.writeFileSync(damaged, bytes.map((byte, at) => at === bytes.length - 60 ? ~byte : byte));
+    assertEquals(codeOf({ dataDirectory: `${pair.directory}/2` }), "corruptLog");
+    assert(recover({ dataDirectory: `${pair.directory}/2`, acceptsDamage: true }) !== undefined);
     const recovery = recover();
     assert(recovery !== undefined && Deno.statSync(recovery.keptAs).isDirectory);
     assertEquals(codeOf(), "foreignDirectory", "a second call would split the new cluster");

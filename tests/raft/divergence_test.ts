@@ -93,6 +93,15 @@ Deno.test("if the majority differs from the leader, it is the leader that is wro
   assertEquals(cluster.server(1).view.part.name, "leader", "to stop is for whoever runs it");
 });
 
+for (const third of [wrongFrom(9, 2), wrongFrom(20)]) {
+  Deno.test(`three states that all differ are no majority against the leader (${third(9)})`, () => {
+    const cluster = clusterWith(3, 30, { 1: wrongFrom(9, 3), 2: wrongFrom(9), 3: third });
+    beat(cluster, 15);
+    assertEquals(verdicts(cluster), []);
+    assertEquals(cluster.eventsOf("disputed")[0], [1, { kind: "disputed", by: [2, 3], index: 9 }]);
+  });
+}
+
 for (
   const [size, wrong] of [[2, [2]], [2, [1]], [4, [3, 4]], [4, [1, 2]]] as const
 ) {

@@ -2,6 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponse, encodeMembership } from "../../packraft/mod.ts";
 import { ReplicatedState, type StateMachine } from "../../src/machine/mod.ts";
+import { findingsOf } from "../../src/replica/explanation.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
@@ -63,8 +64,11 @@ Deno.test("a command above the cluster's level is refused, with the version that
   for (const vote of votesFor(1)) replica.receive(2, vote, { level: 0 });
   replica.flush();
   const refusal =
-    "notNow: not every member knows this command yet: start them all with levelled 0.2.0 or later";
+    "notNow: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
+  assertEquals(findingsOf(replica.view(), replica.store), [
+    "it refuses the new commands of levelled 0.2.0 until that version runs on node 2",
+  ]);
   hear(1);
   passTime(replica, 200, 230);
   hear(1);

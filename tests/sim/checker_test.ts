@@ -60,6 +60,7 @@ function viewOf(
       spanOfBytes: (from) => ({ upTo: from, bytes: 0 }),
     },
     progress: undefined,
+    knownLevels: new Map(),
     configuration: beginningOf(3),
     committedConfiguration: beginningOf(3),
     part: {

@@ -14,17 +14,19 @@ import {
   type Survivor,
   writeNewBeginning,
 } from "../../replica/sole_survivor.ts";
-import { DataDirectoryError, IdentityError } from "../../storage/errors.ts";
+import { CorruptLogError, DataDirectoryError, IdentityError } from "../../storage/errors.ts";
 import { type FileSystem, FileSystemError } from "../../storage/file_system.ts";
 import { DenoFileSystem } from "./deno_file_system.ts";
 
 /** What {@linkcode recoverDirectory} needs. `machine` and `levels` are as for `startNode`; give a new machine. */
 export interface RecoveryOptions extends Pick<NodeOptions, "dataDirectory" | "machine" | "levels"> {
   /**
-   * The uid of the cluster that is lost, as `drafty client status` shows it. The new cluster gets another one. So a call that
+   * The uid of the cluster that is lost, as `drafty check` shows it. The new cluster gets another one. So a call that
    * stays in your program by mistake cannot split that cluster again.
    */
   readonly lostClusterUid: string;
+  /** Whether a damaged directory will do. All entries from the first damage on are then lost. By default it is refused. */
+  readonly acceptsDamage?: boolean;
 }
 
 /** The cluster that a recovery has made. */
@@ -43,12 +45,13 @@ export interface Recovery {
  * good (`docs/machines.md`).
  *
  * ```ts ignore
- * const recovery = recoverDirectory({ dataDirectory: "data/1", machine: new Counter(), lostClusterUid });
+ * const recovery = recoverDirectory({ dataDirectory: "data/1", machine, levels, lostClusterUid });
  * ```
  *
  * @returns undefined if an earlier call was stopped before its last step, and this one has only done that step
  * @throws {DraftyError} with the code `foreignDirectory` for another cluster or machine, `directoryInUse` while the
- * node runs, and `badDirectory` if there is no entry to be read. The directory is then as it was.
+ * node runs, `corruptLog` for damage, `outdatedProgram` if `levels` lacks one that the cluster has reached, and
+ * `badDirectory` if there is no entry to be read. The directory is then as it was.
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
   const { dataDirectory, lostClusterUid } = options;
@@ -57,6 +60,10 @@ export function recoverDirectory(options: RecoveryOptions): Recovery | undefined
   if (finishReplacing(files, path)) return undefined;
   using _lock = lockForRecovery(files, path);
   const survivor = readSurvivor(files, path, storeOf(options, Math));
+  const [damage] = survivor.inspection.damage;
+  if (damage !== undefined && options.acceptsDamage !== true) {
+    throw new CorruptLogError(damage, path, survivor.node);
+  }
   requireEntries(survivor);
   const uid = survivor.store.configuration?.clusterUid ?? "";
   if (uid !== lostClusterUid) {
