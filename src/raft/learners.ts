@@ -12,7 +12,7 @@ import { appendMembers, whyNotYet } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { Member, NodeId } from "./types.ts";
+import type { NodeId } from "./types.ts";
 
 /** Makes a learner a voter when it has caught up. Called when it has acknowledged something. */
 export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
@@ -24,32 +24,13 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   const passMs = state.nowMs - beganMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, beganMs: state.nowMs };
   if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
-  if (!isStateChecked(state, member, progress)) return;
+  const { agreesUpTo, differsAt, toldAt } = progress.comparison;
+  if (differsAt > 0 || toldAt > 0 || !state.rules.trustsState(agreesUpTo, member.life)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const { members } = state.configuration;
   appendMembers(
     state,
     leader,
     members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
-  );
-}
-
-/** A difference that is being looked into begins the wait anew. */
-function isStateChecked(
-  { nowMs, options, rules }: ServerState,
-  { life }: Member,
-  progress: Progress,
-): boolean {
-  const { agreesUpTo, differsAt } = progress.comparison;
-  if (differsAt > 0) {
-    progress.uncheckedSinceMs = undefined;
-    return false;
-  }
-  progress.uncheckedSinceMs ??= nowMs;
-  return rules.trustsState(
-    agreesUpTo,
-    life,
-    nowMs - progress.uncheckedSinceMs,
-    options.electionTimeoutMs.max,
   );
 }

@@ -56,8 +56,6 @@ export interface Progress {
   /** For a removed member: until when the leader still tells it so. */
   leavesMs: number | undefined;
   readonly comparison: StateComparison;
-  /** For a learner that has caught up: since when it waits for its state to be compared. */
-  uncheckedSinceMs: number | undefined;
 }
 
 interface Inflight {
@@ -129,7 +127,6 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
       divergesAt: 0,
       toldAt: 0,
     },
-    uncheckedSinceMs: undefined,
   };
 }
 

@@ -64,7 +64,7 @@ export interface Rules {
   mayChangeMembers(commitIndex: number, termStartIndex: number, configurationIndex: number): boolean;
   levelToRaise(known: readonly number[]): number;
   isCaughtUp(matchIndex: number, upTo: number, passMs: number, electionTimeoutMinMs: number): boolean;
-  trustsState(agreesUpTo: number, life: number, waitedMs: number, electionTimeoutMaxMs: number): boolean;
+  trustsState(agreesUpTo: number, life: number): boolean;
   mayBegin(admission: number, round: number): boolean;
   mayBeNew(isVouchedFor: boolean, isToldOfPast: boolean): boolean;
   asksBeforeStanding(): boolean;
@@ -207,11 +207,10 @@ export const RAFT_RULES: Rules = {
     matchIndex >= upTo && passMs <= electionTimeoutMinMs,
 
   /**
-   * A learner votes when its state was found equal after the entry that brought it in. The leader does not wait for
-   * that for ever: under a very fast load, either side may have forgotten the hash that was asked for.
+   * A learner votes when its state was found equal after the entry that brought it in, however long that takes. It
+   * acknowledges a long log seconds before it has applied it.
    */
-  trustsState: (agreesUpTo, life, waitedMs, electionTimeoutMaxMs) =>
-    agreesUpTo >= life || waitedMs >= electionTimeoutMaxMs,
+  trustsState: (agreesUpTo, life) => agreesUpTo >= life,
 
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,

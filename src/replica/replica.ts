@@ -86,6 +86,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const raftOptions = { ...options.raft, configuration, encodeTimeStamp, levels: store.levels };
     this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, steadyMs);
     this.#store = store;
+    this.#noteRestored();
     this.#timePassing = new TimePassing(this.#raft, store);
     this.#batches = new DurableBatches(storage, (detail) => output.tell({ kind: "diskFull", detail }));
     this.#snapshots = new SnapshotWork({
@@ -411,9 +412,16 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     if (!keepsLog) this.#batches.dropEntries();
     this.#snapshots.noteInstalled();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
+    this.#noteRestored();
     this.#output.installed?.(position);
     // A former leader may have writes in its log up to there. The snapshot has their outcome, but not their askers.
     this.#requests.writes.loseUpTo(position.index);
+  }
+
+  /** The state of a snapshot is compared too. Else a learner of an idle cluster would have none to show. */
+  #noteRestored(): void {
+    const { lastApplied: upTo } = this.#store;
+    if (upTo > 0) this.#raft.step({ kind: "applied", upTo, stateHashes: [this.#store.digest] });
   }
 
   // -------------------------------------------------------------------------------------------- within

@@ -214,7 +214,7 @@ Deno.test("a learner with another state is told so and gets no vote: as a voter 
   assertEquals([cluster.eventsOf("disputed"), shown(cluster.server(1).view.configuration)], [[], "1 2?"]);
 });
 
-Deno.test("a learner with the same state votes after a few heartbeats; one that tells none, after a while", () => {
+Deno.test("a learner with the same state votes after a few heartbeats; one that has not shown its state never does", () => {
   const [same, silent] = [growingCluster(sound), growingCluster(undefined)];
   const membersAfter = (waitMs: number) =>
     [same, silent].map((cluster) => {
@@ -222,7 +222,7 @@ Deno.test("a learner with the same state votes after a few heartbeats; one that 
       return shown(cluster.server(1).view.configuration);
     });
   assertEquals(membersAfter(10 * HEARTBEAT_MS), ["1 2", "1 2?"]);
-  assertEquals(membersAfter(ELECTION_MAX_MS), ["1 2", "1 2"]);
+  assertEquals(membersAfter(50 * ELECTION_MAX_MS), ["1 2", "1 2?"]);
 });
 
 Deno.test("the search halves what is left, and asks only for the entry that decides again", () => {

@@ -6,6 +6,7 @@ import { MembersError, Replica, type ReplicaEvent, type ReplicaRequest } from ".
 import { SnapshotSending } from "../../src/replica/snapshot_transfer.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
+import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 import { configurationOf, raftOptionsOf } from "./options.ts";
 
@@ -277,6 +278,20 @@ Deno.test("a follower takes a snapshot in pieces, says each time how much it has
   node.restart();
   assertEquals(node.replica.view().lastApplied, 101);
   assertEquals(node.replica.store.get(encoder.encode("key 0")), encoder.encode("value 0"));
+});
+
+Deno.test("a follower shows the state of a snapshot to which no entry was applied, also after a restart", () => {
+  const node = new Node([1, 2, 3]);
+  for (const piece of someSnapshot()) node.receive(2, piece);
+  const asking = appendRequest({ term: 5, prevLogIndex: 101, prevLogTerm: 1, hashIndex: 101, readRound: 1 });
+  const shown = () =>
+    node.receive(2, asking).flatMap((answer) =>
+      "stateHash" in answer ? [answer.hashIndex, answer.stateHash] : []
+    );
+  const expected = [101, node.replica.store.digest];
+  assertEquals(shown(), expected);
+  node.restart();
+  assertEquals(shown(), expected);
 });
 
 Deno.test("who asked for a snapshot while one arrives is told of that one", () => {
