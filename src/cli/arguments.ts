@@ -47,6 +47,7 @@ export async function parseArguments(
   const end = args.includes("--") ? args.indexOf("--") : args.length;
   const unknown: string[] = [];
   const positionals: string[] = [];
+  const flags = new Set<string>();
   const parsed = parseArgs(args.slice(0, end).map((arg) => withoutDoubt(arg, known)), {
     boolean: known.filter(({ value }) => value === undefined).map(({ name }) => name),
     string: known.filter(({ value }) => value !== undefined).map(({ name }) => name),
@@ -54,7 +55,8 @@ export async function parseArguments(
     // Called for every word that is neither a known option nor the value of one.
     unknown(arg) {
       const word = unmarked(arg);
-      (isOption(word) ? unknown : positionals).push(word);
+      if (word === "-h") flags.add(HELP_OPTION.name);
+      else (isOption(word) ? unknown : positionals).push(word);
       return false;
     },
   });
@@ -67,7 +69,6 @@ export async function parseArguments(
     throw new UsageError(`unknown option ${written}${near || `; see ${helpPage}`}`);
   }
 
-  const flags = new Set<string>();
   const values = new Map<string, string>();
   for (const { name, value } of known) {
     const [given, again] = parsed[name] as (string | boolean)[];
@@ -85,7 +86,6 @@ const MARK = ":";
 
 /** An argument as `parseArgs` sees it: a known option in its one spelling, or marked. */
 function withoutDoubt(arg: string, known: readonly Option[]): string {
-  if (arg === "-h") return "--help";
   if (!arg.startsWith("--")) return MARK + arg;
   const [written = "", ...rest] = arg.split("=");
   const option = known.find(({ name }) => `--${name}` === written.toLowerCase());
@@ -109,7 +109,7 @@ const TOKEN_REFUSAL =
 
 /** Whether an argument is an option. `-5` and `-` are text. */
 function isOption(arg: string): boolean {
-  return /^--?[A-Za-z]/.test(arg) || /^--./.test(arg);
+  return /^--?[A-Za-z]/.test(arg) || /^--./s.test(arg);
 }
 
 /** Whether an option such as --json is given. Works even if the arguments cannot be parsed. */

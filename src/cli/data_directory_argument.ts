@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { nameOfDirectory } from "../platform/deno/mod.ts";
 import { FileSystemError } from "../storage/file_system.ts";
 import type { Arguments } from "./arguments.ts";
 import type { Run } from "./command.ts";
@@ -33,7 +34,6 @@ export function isOfOneNode(path: string): boolean {
   return namesIn(path).some((name) => NODE_FILE.test(name));
 }
 
-/** The directory by its name, and never as `.`: the names of new files beside it begin with that name. */
 function directoryOf(command: string, given: Arguments): string {
   const [directory, extra] = given.positionals;
   if (directory === undefined || directory === "") {
@@ -44,8 +44,7 @@ function directoryOf(command: string, given: Arguments): string {
       `${command} takes one directory; "${extra}" is one too many: drafty ${command} data/1`,
     );
   }
-  const plain = directory.replace(/(?<=.)\/+$/, "");
-  return /(^|\/)\.\.?$/.test(plain) ? Deno.realPathSync(plain) : plain;
+  return nameOfDirectory(directory);
 }
 
 /**

@@ -19,11 +19,30 @@ Deno.test("words stay as they are: after a flag, as a value, and after --", asyn
 });
 
 Deno.test("no other spelling passes for a known option", async () => {
-  for (const arg of ["--no-json", "--no-prefix=a", "--prefix.a=b", "--=a", "--_", "--__proto__", "-json"]) {
+  for (
+    const arg of [
+      "--no-json",
+      "--no-prefix=a",
+      "--prefix.a=b",
+      "--=a",
+      "--_",
+      "--__proto__",
+      "-json",
+      "--\na",
+    ]
+  ) {
     await assertRejects(
       () => parseArguments([arg], OPTIONS),
       UsageError,
       `unknown option ${arg.split("=")[0]};`,
     );
   }
+});
+
+Deno.test("-h asks for help, unless it is the value of an option", async () => {
+  const [help, value] = [
+    await parseArguments(["-h"], OPTIONS),
+    await parseArguments(["--prefix", "-h"], OPTIONS),
+  ];
+  assertEquals([[...help.flags], [...value.flags], [...value.values]], [["help"], [], [["prefix", "-h"]]]);
 });

@@ -64,7 +64,7 @@ testOnLoopback(
     const lostClusterUid = (await lost.members()).clusterUid;
     const recover = (options: Partial<RecoveryOptions> = {}) =>
       recoverDirectory({
-        dataDirectory: `${pair.directory}/1/`,
+        dataDirectory: `${pair.directory}/1/./`,
         machine: new Counter(),
         lostClusterUid,
         ...options,
@@ -77,6 +77,8 @@ testOnLoopback(
     assertEquals(codeOf({ machine: undefined }), "foreignDirectory");
     assertEquals(codeOf({ lostClusterUid: "0".repeat(32) }), "foreignDirectory");
     assertEquals(codeOf({ dataDirectory: `${pair.directory}/none` }), "badDirectory");
+    assertEquals(codeOf({ dataDirectory: pair.directory }), "badDirectory");
+    assertEquals([...Deno.readDirSync(pair.directory)].map(({ name }) => name).toSorted(), ["1", "2"]);
     const damaged = `${pair.directory}/2/log-0000000000000001.pack`;
     const bytes = Deno.readFileSync(damaged);
     // In the last write. The node has sealed its log after that, so this is no torn tail.

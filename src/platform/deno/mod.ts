@@ -7,6 +7,7 @@ export { startNode } from "./starting.ts";
 export {
   freeNameBeside,
   lockForRecovery,
+  nameOfDirectory,
   recoverDirectory,
   type Recovery,
   type RecoveryOptions,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { storeOf } from "../../node/node_beginning.ts";
+import { hasPast, storeOf } from "../../node/node_beginning.ts";
 import type { NodeOptions } from "../../node/node_options.ts";
 import {
   finishReplacing,
@@ -51,11 +51,11 @@ export interface Recovery {
  * @returns undefined if an earlier call was stopped before its last step, and this one has only done that step
  * @throws {DraftyError} with the code `foreignDirectory` for another cluster or machine, `directoryInUse` while the
  * node runs, `corruptLog` for damage, `outdatedProgram` if `levels` lacks one that the cluster has reached, and
- * `badDirectory` if there is no entry to be read. The directory is then as it was.
+ * `badDirectory` if there is no entry to be read. The directory is then as it was. After an error of the disk, call it again.
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
   const { dataDirectory, lostClusterUid } = options;
-  const path = dataDirectory.replace(/(?<=.)\/+$/, ""); // the names beside it begin with this one
+  const path = nameOfDirectory(dataDirectory);
   const files = new DenoFileSystem();
   if (finishReplacing(files, path)) return undefined;
   using _lock = lockForRecovery(files, path);
@@ -78,9 +78,19 @@ export function recoverDirectory(options: RecoveryOptions): Recovery | undefined
   return { ...made, keptAs };
 }
 
-/** Keeps nodes away from a directory. If the path is no directory, `readSurvivor` says what it is. */
+/** A directory by its name, and never as `.`: the names of new directories beside it begin with that name. */
+export function nameOfDirectory(path: string): string {
+  const plain = path.replace(/(?<=.)\/+$/, "");
+  try {
+    return /(^|\/)\.\.?$/.test(plain) ? Deno.realPathSync(plain) : plain;
+  } catch {
+    return plain; // whoever opens it says what is wrong
+  }
+}
+
+/** Keeps nodes away from a directory. One that no node has used gets no lock file: `readSurvivor` refuses it. */
 export function lockForRecovery(files: FileSystem, path: string): Disposable | undefined {
-  if (files.kindOf(path) !== "directory") return undefined;
+  if (!hasPast(files, path)) return undefined;
   try {
     const lock = files.lock(path);
     return { [Symbol.dispose]: () => lock.close() };
