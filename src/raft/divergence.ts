@@ -69,24 +69,22 @@ export function compareStates(
   compared.unanswered = 0;
   // One answer may itself be damaged: nobody stops unless the follower says the same twice.
   const isConfirmed = own !== stateHash && hashIndex === compared.differsAt;
-  if (own !== stateHash) noteDifference(compared, hashIndex);
+  if (own !== stateHash) noteDifference(compared, hashIndex, stateHash);
   else noteAgreement(compared, hashIndex);
   if (compared.differsAt === 0) return;
   // The leader does not ask for hashes that it no longer has itself.
   const forgottenUpTo = Math.min(state.stateHashes.lastingAfter, compared.differsAt - 1);
   if (forgottenUpTo >= compared.agreesUpTo) searchAfter(compared, forgottenUpTo);
   const isFirst = !compared.isAgreementOld && compared.differsAt - compared.agreesUpTo === 1;
-  if (!isConfirmed || !isFirst) return;
-  compared.firstOtherHash = stateHash;
-  judge(state, leader, from, compared);
+  if (isConfirmed && isFirst) judge(state, leader, from, compared);
 }
 
-function noteDifference(compared: StateComparison, index: number): void {
+function noteDifference(compared: StateComparison, index: number, hash: number): void {
   if (index <= compared.agreesUpTo) searchAfter(compared, 0);
   else if (compared.differsAt === 0) compared.isAgreementOld = true;
-  if (compared.differsAt > 0 && index >= compared.differsAt) return;
+  if (compared.differsAt > 0 && index > compared.differsAt) return;
   compared.differsAt = index;
-  compared.firstOtherHash = undefined;
+  compared.otherHash = hash;
 }
 
 function noteAgreement(compared: StateComparison, index: number): void {
@@ -130,27 +128,25 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   const own = voters.includes(state.id) ? 1 : 0;
   const agree = views.filter((view) => view?.differsAt === 0 && view.agreesUpTo >= index).length + own;
   const differing = voters.filter((voter) => (leader.progress.get(voter)?.comparison.differsAt ?? 0) > 0);
-  const alike = views.filter((view) =>
-    view?.differsAt === index && view.firstOtherHash === compared.firstOtherHash
-  );
+  const alike = views.filter((view) => view?.differsAt === index && view.otherHash === compared.otherHash);
   if (agree >= state.quorum) {
     compared.divergesAt = index;
     state.outbox.tell({ kind: "diverged", node: from, index });
   } else if (alike.length >= state.quorum) {
     state.outbox.tell({ kind: "diverged", node: state.id, index });
-  } else if (differing.length > 0 && !mayLearnMore(state, leader, index)) {
+  } else if (
+    differing.length >= state.quorum || (differing.length > 0 && !mayLearnMore(state, leader, index))
+  ) {
+    // Against a majority it does not wait for slower searches to show whether they agree: clients see its state.
     state.outbox.tell({ kind: "disputed", by: differing, index });
   }
 }
 
-/** Whether some voter has not shown its state after this entry, or where it begins to differ, and is likely to soon. */
+/** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
 function mayLearnMore(state: ServerState, leader: Leader, index: number): boolean {
   const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
-  return [...leader.progress].some(
-    ([node, { comparison: { differsAt, agreesUpTo, firstOtherHash }, heardMs }]) => {
-      const isOpen = differsAt === 0 ? agreesUpTo < index : firstOtherHash === undefined;
-      return isOpen && state.voters.includes(node) && heardMs >= sinceMs;
-    },
+  return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs }]) =>
+    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs
   );
 }
 

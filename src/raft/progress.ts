@@ -71,8 +71,8 @@ export interface StateComparison {
   isAgreementOld: boolean;
   /** The lowest index after which they are known to differ, or 0. */
   differsAt: number;
-  /** The follower's hash after that entry, once it is certain that the entry is the first; else undefined. */
-  firstOtherHash: number | undefined;
+  /** The follower's hash after that entry. */
+  otherHash: number;
   /** How many answers in a row did not have the hash that was asked for. */
   unanswered: number;
   /** Set when it is certain that the follower's state is the wrong one: the first entry after which it is. */
@@ -122,7 +122,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
       agreesUpTo: 0,
       isAgreementOld: false,
       differsAt: 0,
-      firstOtherHash: undefined,
+      otherHash: 0,
       unanswered: 0,
       divergesAt: 0,
       toldAt: 0,

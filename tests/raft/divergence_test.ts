@@ -90,7 +90,16 @@ Deno.test("if the majority differs from the leader, it is the leader that is wro
     beat(cluster, 1);
   }
   assertEquals([...new Set(verdicts(cluster).map(String))], ["1,1,9"]);
+  assertEquals(cluster.eventsOf("disputed"), []);
   assertEquals(cluster.server(1).view.part.name, "leader", "to stop is for whoever runs it");
+});
+
+Deno.test("a leader against whom a majority stands does not wait for a voter that answers and shows no state", () => {
+  const cluster = new TestCluster(5, (id) => ({ hashAfter: id === 5 ? undefined : wrongFrom(9, id) }));
+  cluster.elect(1);
+  for (let token = 1; token <= 30; token++) cluster.commit(1, token);
+  beat(cluster, 15);
+  assertEquals(cluster.eventsOf("disputed")[0], [1, { kind: "disputed", by: [2, 3, 4], index: 9 }]);
 });
 
 for (const third of [wrongFrom(9, 2), wrongFrom(20)]) {
