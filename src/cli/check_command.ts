@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { decodeMembership } from "../../packraft/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import { describeDamage } from "../storage/errors.ts";
 import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
@@ -49,7 +48,7 @@ function problemsOf(inspection: Inspection): Problem[] {
 
 function textOf(inspection: Inspection, problems: readonly Problem[]): string[] {
   const { path, owner, segments, snapshots, tear, copied, superfluous, recall } = inspection;
-  const uid = clusterUidOf(inspection);
+  const uid = inspection.clusterUid;
   const whose = owner === undefined
     ? ""
     : `, node ${owner.node} of cluster "${owner.clusterId}"${uid && ` (uid ${uid})`}`;
@@ -74,12 +73,6 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
   return lines;
 }
 
-/** The first segment of a cluster is older than its uid, which then stands in an entry only. "" if there is none. */
-function clusterUidOf({ owner, entries }: Inspection): string {
-  const last = entries.findLast(({ kind }) => kind === "configuration");
-  return last === undefined ? owner?.clusterUid ?? "" : decodeMembership(last.data).clusterUid;
-}
-
 const NEXT_AFTER_LOSS = "started again, the node fetches what it lacks from the others";
 
 const VERDICTS = {
@@ -97,7 +90,7 @@ function jsonOfInspection(inspection: Inspection, problems: readonly Problem[]):
     ok: problems.length === 0,
     path,
     cluster: owner?.clusterId ?? null,
-    clusterUid: clusterUidOf(inspection) || null,
+    clusterUid: inspection.clusterUid || null,
     node: owner?.node ?? null,
     recall,
     lastIndex,

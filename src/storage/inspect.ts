@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { decodeMembership } from "../../packraft/member_list.ts";
 import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
 import type { Entry, Recall } from "../raft/types.ts";
 import { findChain } from "./segment_chain.ts";
@@ -65,6 +66,8 @@ export interface Inspection {
   readonly path: string;
   /** Whose directory it is, as far as a file says so. */
   readonly owner: FileOwner | undefined;
+  /** The uid of its cluster; "" if no file has one. */
+  readonly clusterUid: string;
   readonly segments: readonly InspectedSegment[];
   readonly snapshots: readonly InspectedSnapshot[];
   /** All damage that can be seen, in files that are needed. A start reports the first. */
@@ -148,6 +151,7 @@ export function inspectDirectory(
   return {
     path,
     owner: survey.owner,
+    clusterUid: clusterUidOf(survey, log.entries),
     segments,
     snapshots,
     damage,
@@ -294,4 +298,11 @@ function lockProblemOf(fileSystem: FileSystem, path: string): string | undefined
   if (fileSystem.kindOf(lockPath) !== "file") return undefined;
   if (decodeLockText(fileSystem.read(lockPath)) !== undefined) return undefined;
   return `${lockPath}: the text is not one that a node writes`;
+}
+
+/** The first segment of a cluster is older than the uid, which then stands in a snapshot or in an entry only. */
+function clusterUidOf({ owner, snapshots }: Survey, entries: readonly Entry[]): string {
+  const entry = entries.findLast(({ kind }) => kind === "configuration");
+  return owner?.clusterUid || snapshots.at(-1)?.header?.owner.clusterUid ||
+    (entry === undefined ? "" : decodeMembership(entry.data).clusterUid);
 }

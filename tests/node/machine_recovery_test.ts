@@ -12,6 +12,8 @@ import {
 } from "../../node.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
+import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
 
 const decoder = new TextDecoder();
@@ -85,7 +87,10 @@ testOnLoopback(
     Deno.writeFileSync(damaged, bytes.map((byte, at) => at === bytes.length - 60 ? ~byte : byte));
     assertEquals(codeOf({ dataDirectory: `${pair.directory}/2` }), "corruptLog");
     assert(recover({ dataDirectory: `${pair.directory}/2`, acceptsDamage: true }) !== undefined);
+    const uidOfFirst = () => inspectDirectory(new DenoFileSystem(), `${pair.directory}/1`).clusterUid;
+    assertEquals(uidOfFirst(), lostClusterUid);
     const recovery = recover();
+    assertEquals(uidOfFirst(), recovery?.clusterUid);
     assert(recovery !== undefined && Deno.statSync(recovery.keptAs).isDirectory);
     assertEquals(codeOf(), "foreignDirectory", "a second call would split the new cluster");
 
