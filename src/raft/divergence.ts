@@ -129,15 +129,14 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   const agree = views.filter((view) => view?.differsAt === 0 && view.agreesUpTo >= index).length + own;
   const differing = voters.filter((voter) => (leader.progress.get(voter)?.comparison.differsAt ?? 0) > 0);
   const alike = views.filter((view) => view?.differsAt === index && view.otherHash === compared.otherHash);
+  // Then the leader does not wait for slower searches to show whether the others agree: clients see its state.
+  const isOutvoted = differing.length >= state.quorum;
   if (agree >= state.quorum) {
     compared.divergesAt = index;
     state.outbox.tell({ kind: "diverged", node: from, index });
   } else if (alike.length >= state.quorum) {
     state.outbox.tell({ kind: "diverged", node: state.id, index });
-  } else if (
-    differing.length >= state.quorum || (differing.length > 0 && !mayLearnMore(state, leader, index))
-  ) {
-    // Against a majority it does not wait for slower searches to show whether they agree: clients see its state.
+  } else if (isOutvoted || (differing.length > 0 && !mayLearnMore(state, leader, index))) {
     state.outbox.tell({ kind: "disputed", by: differing, index });
   }
 }

@@ -67,23 +67,20 @@ export function findingsOf(
   { programName, levels }: Pick<ReplicatedState, "programName" | "levels">,
 ): string[] {
   if (view.progress === undefined) return [];
-  const wrong = [...view.progress].filter(([, { comparison }]) => comparison.toldAt > 0);
-  const since = Math.min(...wrong.map(([, { comparison }]) => comparison.toldAt));
+  const findings: string[] = [];
+  for (const [node, { comparison: { toldAt } }] of view.progress) {
+    if (toldAt === 0) continue;
+    findings.push(
+      `it has told node ${node} to stop: that state differs from the majority's since entry ${toldAt}`,
+    );
+  }
   const level = view.configuration.levels?.length ?? 0;
   const older = level < levels.length ? membersBelow(level + 1, view) : [];
-  return [
-    ...wrong.length === 0 ? [] : [
-      `it has told ${
-        nodeList(wrong.map(([id]) => id))
-      } to stop, for a state that differs from that of the majority ` +
-      `since entry ${since}`,
-    ],
-    ...older.length === 0 ? [] : [
-      `it refuses the new commands of ${programName} ${levels[level]} until that version runs on ${
-        nodeList(older)
-      }`,
-    ],
-  ];
+  if (older.length > 0) {
+    const version = `${programName} ${levels[level]}`;
+    findings.push(`it refuses the new commands of ${version} until that version runs on ${nodeList(older)}`);
+  }
+  return findings;
 }
 
 function readsOf({ part }: RaftView): { readsUnconfirmed: number; readsUnapplied: number } {

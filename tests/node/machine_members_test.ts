@@ -50,7 +50,7 @@ testOnLoopback(
       const warnings = async () => (await client.explain()).warnings ?? [];
       assertMatch(
         `${await warnings()}`,
-        /^it has told node 2 to stop, for a state that differs .* since entry \d+$/,
+        /^it has told node 2 to stop: that state differs .* since entry \d+$/,
       );
 
       const machine = new Counter();
