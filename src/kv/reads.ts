@@ -185,7 +185,10 @@ class RangeAnswers {
       hasMore = limit > 0 && this.#count === limit;
       if (hasMore) break;
       this.#count++;
-      if (this.#pairs.length > this.#answerBytes) yield finishPart;
+      if (this.#pairs.length > this.#answerBytes) {
+        yield finishPart;
+        this.#pairs = new ByteWriter(this.#answerBytes + FIRST_PAIRS_BYTES); // so that it need not grow by steps
+      }
       this.#written++;
       writePair(this.#pairs, pair, select === "pairs", this.#now);
     }
