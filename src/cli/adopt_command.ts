@@ -8,8 +8,9 @@ import { Store } from "../kv/mod.ts";
 import { OpaqueMachine, ReplicatedState } from "../machine/mod.ts";
 import { readSurvivor } from "../replica/sole_survivor.ts";
 import { adoptDirectory } from "../storage/adoption.ts";
+import { otherMachineIn } from "../storage/directory_survey.ts";
 import { onDirectory } from "./data_directory_argument.ts";
-import { otherMachineIn, summaryOf } from "./directory_summary.ts";
+import { summaryOf } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 import { showReading } from "./shown_reading.ts";
 

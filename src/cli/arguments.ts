@@ -44,7 +44,7 @@ export async function parseArguments(
 ): Promise<Arguments> {
   const known = [...options, HELP_OPTION];
   const names = known.map(({ name }) => name);
-  const end = args.includes("--") ? args.indexOf("--") : args.length;
+  const end = endOfOptions(args);
   const unknown: string[] = [];
   const positionals: string[] = [];
   const flags = new Set<string>();
@@ -114,6 +114,9 @@ function isOption(arg: string): boolean {
 
 /** Whether an option such as --json is given. Works even if the arguments cannot be parsed. */
 export function isGiven(option: string, args: readonly string[]): boolean {
-  const end = args.indexOf("--");
-  return args.slice(0, end < 0 ? args.length : end).includes(option);
+  return args.slice(0, endOfOptions(args)).includes(option);
+}
+
+function endOfOptions(args: readonly string[]): number {
+  return args.includes("--") ? args.indexOf("--") : args.length;
 }

@@ -29,6 +29,14 @@ export type Asking = Pick<
   "client" | "credentials" | "targets" | "isForOne" | "isPolite" | "timeoutMs"
 >;
 
+/** A command that may take minutes does not wait that long in silence for nodes that are not there. */
+export async function requireAnswer(
+  { given }: Pick<ActionContext, "given">,
+  ask: (options: { readonly timeoutMs: number }) => Promise<unknown>,
+): Promise<void> {
+  if (!given.values.has("timeout")) await ask({ timeoutMs: DEFAULT_TIMEOUT_MS });
+}
+
 /** The client for these options. Their timeout wins over the one in `more`. */
 export function askingOf(
   given: Arguments,

@@ -3,11 +3,8 @@
  *
  * @module
  */
-import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import type { Survivor } from "../replica/sole_survivor.ts";
-import { surveyDirectory } from "../storage/directory_survey.ts";
 import { describeDamage } from "../storage/errors.ts";
-import type { FileSystem } from "../storage/file_system.ts";
 import type { Inspection } from "../storage/inspect.ts";
 import { counted, duration } from "../explanation/phrases.ts";
 import { sizeOf } from "./render.ts";
@@ -19,7 +16,7 @@ export function summaryOf({ inspection, clusterId, node, store }: Survivor, nowM
   const what = itemCount === undefined
     ? `the state machine "${name}"`
     : `${counted(itemCount, "pair")}, ${sizeOf(store.approximateBytes)}`;
-  const uid = store.configuration?.clusterUid ?? "";
+  const uid = inspection.clusterUid;
   const lines = [
     `${path}: node ${node} of cluster "${clusterId}"${uid === "" ? "" : ` (uid ${uid})`}`,
     `  ${what}`,
@@ -38,11 +35,4 @@ export function summaryOf({ inspection, clusterId, node, store }: Survivor, nowM
 export function extentOf({ lastIndex, lastTerm, commitIndex }: Inspection): string {
   const committed = commitIndex === 0 ? "none of them" : `up to ${commitIndex}`;
   return `entries up to ${lastIndex} of term ${lastTerm}, ${committed} known to be committed`;
-}
-
-/** The name of the state machine of a directory, unless that is the key-value store, or no file says it. */
-export function otherMachineIn(fileSystem: FileSystem, path: string): string | undefined {
-  const owner = fileSystem.kindOf(path) === "directory" ? surveyDirectory(fileSystem, path).owner : undefined;
-  const { machineName = "" } = owner ?? {};
-  return machineName === "" || machineName === KEY_VALUE_NAME ? undefined : machineName;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { type ClusterMembers, type MemberAddress, nameOf } from "../client/mod.ts";
-import { DEFAULT_TIMEOUT_MS } from "./client_asking.ts";
+import { requireAnswer } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { jsonLine, snakeCase } from "./json.ts";
@@ -23,8 +23,7 @@ export async function ping({ client, io, isJson }: ActionContext): Promise<numbe
 }
 
 export async function snapshot({ client, io, isJson, given }: ActionContext): Promise<number> {
-  // The ten minutes of this command are for a large state, not for a node that is down.
-  if (!given.values.has("timeout")) await client.ping({ timeoutMs: DEFAULT_TIMEOUT_MS });
+  await requireAnswer({ given }, (options) => client.ping(options)); // a snapshot needs no leader
   const { node, index, totalBytes } = await client.snapshot();
   io.out(
     isJson

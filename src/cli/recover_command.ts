@@ -18,10 +18,11 @@ import {
   requireEntries,
   type Survivor,
 } from "../replica/sole_survivor.ts";
+import { otherMachineIn } from "../storage/directory_survey.ts";
 import { DataDirectoryError, IdentityError } from "../storage/errors.ts";
 import { FileSystemError } from "../storage/file_system.ts";
 import { onDirectory } from "./data_directory_argument.ts";
-import { otherMachineIn, summaryOf } from "./directory_summary.ts";
+import { summaryOf } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { sizeOf } from "./render.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { DraftyStore, ForbiddenError, runtimePlatform, StoreCalls } from "../client/mod.ts";
-import { DEFAULT_TIMEOUT_MS } from "./client_asking.ts";
+import { requireAnswer } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 
 /** @param space "" for plain keys, else the name of a database */
@@ -17,9 +17,9 @@ export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
   return new StoreCalls(client, runtimePlatform());
 }
 
-/** A command that may take minutes does not wait that long in silence for a cluster that is not there. */
-export async function requireCluster({ client, given }: ActionContext): Promise<void> {
-  if (!given.values.has("timeout")) await client.members({ timeoutMs: DEFAULT_TIMEOUT_MS });
+/** Fails soon if there is no leader. */
+export function requireCluster(context: ActionContext): Promise<void> {
+  return requireAnswer(context, (options) => context.client.members(options));
 }
 
 /** For requests that only a hint needs: a token that may not make them gets no hint, and no error. */

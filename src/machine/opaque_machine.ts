@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { NO_RESULT } from "./sessions.ts";
-import type { StateMachine } from "./state_machine.ts";
+import { NO_RESULT, type StateMachine } from "./state_machine.ts";
 
 export class OpaqueMachine implements StateMachine {
   readonly name: string;

@@ -38,9 +38,6 @@ export const MAX_SESSION_BYTES = 64 * 1024 * 1024;
  */
 const RESULT_OVERHEAD_BYTES = 128;
 
-/** The result of a command that has nothing to say. */
-export const NO_RESULT = new Uint8Array();
-
 /** What became of a write. */
 export type WriteResult =
   /** It was done by the entry at `index`, and `result` is what the machine said. */

@@ -150,3 +150,6 @@ export interface Subscription {
   /** Nobody wants to know any more. */
   end(): void;
 }
+
+/** The result of a command that has nothing to say. */
+export const NO_RESULT = new Uint8Array();

@@ -6,6 +6,7 @@
  */
 import { type ClientResponse } from "../../packraft/mod.ts";
 import type { NodeId, RaftView } from "../raft/mod.ts";
+import { shown } from "../replica/sentences.ts";
 import { planOf } from "./actions.ts";
 import type { SimClient } from "./client.ts";
 import type { DiskFaults } from "../platform/virtual/disk.ts";
@@ -286,7 +287,7 @@ export class Stage {
   /** Writes as an ordinary client does, with retries, until it is done. */
   put(key: string, value: string, options: At = {}): void {
     this.#operate(
-      `a client puts ${key} = ${value.replace(/(?<=^.{40}).+/s, "…")}`,
+      `a client puts ${key} = ${shown(new TextEncoder().encode(value))}`,
       key,
       options,
       (done) => this.#client.put(key, done, value),

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
 import { DataDirectoryError, IdentityError } from "./errors.ts";
 import { type DecodedHeader, FILE_HEADER_BYTES, type FileOwner, FORMAT_VERSION } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
@@ -177,4 +178,11 @@ function strangeTo(
     header.owner.directoryId.every((byte, at) => byte === owner.directoryId[at])
   ) return undefined;
   return "the file is from another data directory";
+}
+
+/** The name of the state machine of a directory, unless that is the key-value store, or no file says it. */
+export function otherMachineIn(fileSystem: FileSystem, path: string): string | undefined {
+  const owner = fileSystem.kindOf(path) === "directory" ? surveyDirectory(fileSystem, path).owner : undefined;
+  const { machineName = "" } = owner ?? {};
+  return machineName === "" || machineName === KEY_VALUE_NAME ? undefined : machineName;
 }

@@ -66,7 +66,7 @@ export function recoverDirectory(options: RecoveryOptions): Recovery | undefined
     throw new CorruptLogError(damage, path, survivor.node);
   }
   requireEntries(survivor);
-  const uid = survivor.store.configuration?.clusterUid ?? "";
+  const uid = survivor.inspection.clusterUid;
   if (uid !== lostClusterUid) {
     throw new IdentityError(
       `data directory ${path} belongs to the cluster with the uid "${uid}", and lostClusterUid is "${lostClusterUid}"; ` +
