@@ -6,6 +6,8 @@
 
 /** Below the ports of outgoing connections: one of those could take the port of a node that is about to come back. */
 const USUAL_PORTS = "10000-30000";
+/** `fetch` and browsers refuse this port, and no higher one. A node with its HTTP port there could not be reached. */
+const BLOCKED_PORT = 10_080;
 
 /**
  * Finds ports on which nobody listens. It opens all of them before it closes one, so that they differ.
@@ -18,6 +20,7 @@ export function freePorts(host: string, count: number): number[] {
   const listeners: Deno.TcpListener[] = [];
   let port = lowest + Math.floor(Math.random() * (highest - lowest) / 2);
   while (listeners.length < count) {
+    if (port === BLOCKED_PORT) port++;
     if (port > highest) throw new Error(`no free ports up to ${highest}; end some programs that listen`);
     try {
       listeners.push(Deno.listen({ hostname: host, port: port++ }));
