@@ -43,7 +43,13 @@ function peer(message: PeerMessage): Packet {
 
 function appendEntries(entries: readonly Entry[]): Packet {
   const before = { term: 7, prevLogIndex: 1_000_000, prevLogTerm: 7, leaderCommit: 1_000_000 };
-  const checks = { readRound: 12_345, hashIndex: 0, divergesAt: 0, currentAtMs: 70_368_744_177_664 };
+  const checks = {
+    readRound: 12_345,
+    hashIndex: 0,
+    divergesAt: 0,
+    wrongHash: 0,
+    currentAtMs: 70_368_744_177_664,
+  };
   return peer({ type: "AppendEntriesRequest", ...before, ...checks, entries });
 }
 

@@ -167,6 +167,7 @@ const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
     writer.varint(message.readRound);
     writer.varint(message.hashIndex);
     writer.varint(message.divergesAt);
+    STATE_HASH.write(writer, message.wrongHash);
     writer.varint(message.currentAtMs);
     ENTRIES.write(writer, message.entries);
   },
@@ -179,6 +180,7 @@ const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
     readRound: reader.varint(),
     hashIndex: reader.varint(),
     divergesAt: reader.varint(),
+    wrongHash: STATE_HASH.read(reader),
     currentAtMs: reader.varint(),
     entries: ENTRIES.read(reader),
   }),

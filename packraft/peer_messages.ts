@@ -80,6 +80,8 @@ export type AppendEntriesRequest = {
   readonly hashIndex: number;
   /** "Your state differs from that of the majority, and this is the first entry after which it does." 0: it does not. */
   readonly divergesAt: number;
+  /** The hash that the receiver has shown for that entry, else 0. If it has another now, the verdict is not for it. */
+  readonly wrongHash: number;
   /**
    * A `clockMs` of the receiver's: every write that was answered before its clock showed this is at or before
    * `leaderCommit`. 0 if nothing of the kind is known.
@@ -258,6 +260,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       readRound: varint,
       hashIndex: varint,
       divergesAt: varint,
+      wrongHash: STATE_HASH,
       currentAtMs: varint,
       entries: ENTRIES,
     }),

@@ -44,7 +44,7 @@ import { TurnBudget } from "./turn_budget.ts";
  * do.
  */
 const LONG_ANSWER_BYTES_PER_TURN = 256 * 1024;
-const LONG_ANSWER_PAUSE_MS = 4;
+export const LONG_ANSWER_PAUSE_MS = 4;
 /** Thousands of reads may wait for the same round. To copy their values and write them to sockets takes tens of ms. */
 const SHORT_ANSWER_BYTES_PER_TURN = 512 * 1024;
 

@@ -60,6 +60,7 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
   const entries = span === undefined ? [] : state.log.slice(progress.nextIndex - 1, span.upTo);
   const isAsking = span !== undefined || wantsAnswer(state, leader, to, progress);
   if (isAsking && progress.askedMs < progress.heardMs) progress.askedMs = state.nowMs;
+  const { divergesAt, otherHash } = progress.comparison;
   const message = {
     type: "AppendEntriesRequest",
     term: state.currentTerm,
@@ -68,7 +69,8 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
     leaderCommit: state.commitIndex,
     readRound: isAsking ? leader.reads.round : NO_ROUND,
     hashIndex: hashIndexFor(leader, progress.comparison),
-    divergesAt: progress.comparison.divergesAt,
+    divergesAt,
+    wrongHash: divergesAt === 0 ? 0 : otherHash,
     currentAtMs: currentAtMs(state, leader, to, progress.readings),
     entries,
   } as const;

@@ -20,7 +20,7 @@
  *
  * @module
  */
-import type { AppendEntriesResponse } from "../../packraft/mod.ts";
+import type { AppendEntriesRequest, AppendEntriesResponse } from "../../packraft/mod.ts";
 import type { StateComparison } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
@@ -131,7 +131,7 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   const alike = views.filter((view) => view?.differsAt === index && view.otherHash === compared.otherHash);
   // Then the leader does not wait for slower searches to show whether the others agree: clients see its state.
   const isOutvoted = differing.length >= state.quorum;
-  if (agree >= state.quorum) {
+  if (state.rules.isBackedByMajority(agree, state.quorum)) {
     compared.divergesAt = index;
     state.outbox.tell({ kind: "diverged", node: from, index });
   } else if (alike.length >= state.quorum) {
@@ -149,10 +149,7 @@ function mayLearnMore(state: ServerState, leader: Leader, index: number): boolea
   );
 }
 
-/**
- * The leader tells a verdict once. If the message is lost, the next answers lead to the verdict again. If the follower
- * has ended and comes back with the right state, a second message would end it again for nothing.
- */
+/** The leader tells a verdict once. If the message is lost, the next answers lead to the verdict again. */
 export function noteVerdictSent(compared: StateComparison): void {
   if (compared.divergesAt > 0) {
     Object.assign(compared, { differsAt: 0, divergesAt: 0, toldAt: compared.divergesAt });
@@ -160,11 +157,11 @@ export function noteVerdictSent(compared: StateComparison): void {
 }
 
 /**
- * The leader says that this server's state is wrong since an entry. If this server has not applied it, another life is
- * meant.
+ * The leader says that this server's state is wrong since an entry. That holds only if the server still has the hash
+ * that was judged. It may have started again or got a snapshot while the verdict was on its way, and be sound now.
  */
-export function noteDivergence(state: ServerState, index: number): void {
-  if (index > 0 && index <= state.lastApplied) {
-    state.outbox.tell({ kind: "diverged", node: state.id, index });
+export function noteDivergence(state: ServerState, { divergesAt, wrongHash }: AppendEntriesRequest): void {
+  if (divergesAt > 0 && state.rules.isVerdictForThis(state.stateHashes.at(divergesAt), wrongHash)) {
+    state.outbox.tell({ kind: "diverged", node: state.id, index: divergesAt });
   }
 }

@@ -195,7 +195,7 @@ export function handleAppendEntriesRequest(
   );
   advanceCommit(state, state.rules.followerCommitIndex(request.leaderCommit, matchIndex));
   maybeNoteRemoved(state, request.leaderCommit);
-  noteDivergence(state, request.divergesAt);
+  noteDivergence(state, request);
   noteCurrent(state, request.currentAtMs, request.leaderCommit);
   if (request.entries.length === 0 && request.readRound === NO_ROUND) return;
   // A request without entries only asks whether this server follows. It gets its answer whatever the disk does.

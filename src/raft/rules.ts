@@ -65,6 +65,8 @@ export interface Rules {
   levelToRaise(known: readonly number[]): number;
   isCaughtUp(matchIndex: number, upTo: number, passMs: number, electionTimeoutMinMs: number): boolean;
   trustsState(agreesUpTo: number, life: number): boolean;
+  isBackedByMajority(agreeing: number, quorum: number): boolean;
+  isVerdictForThis(ownHash: number | undefined, wrongHash: number): boolean;
   mayBegin(admission: number, round: number): boolean;
   mayBeNew(isVouchedFor: boolean, isToldOfPast: boolean): boolean;
   asksBeforeStanding(): boolean;
@@ -211,6 +213,12 @@ export const RAFT_RULES: Rules = {
    * acknowledges a long log seconds before it has applied it.
    */
   trustsState: (agreesUpTo, life) => agreesUpTo >= life,
+
+  /** A leader calls another state wrong only if a majority has its own: it may be the wrong one (`divergence.ts`). */
+  isBackedByMajority: (agreeing, quorum) => agreeing >= quorum,
+
+  /** A follower stops for the state that was judged, and not for one that it has made since. */
+  isVerdictForThis: (ownHash, wrongHash) => ownHash === wrongHash,
 
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,

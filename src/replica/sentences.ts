@@ -105,10 +105,11 @@ export function sentenceOfRequest(request: ClientRequest): string {
       return "why do you do what you do?";
     case "SightRequest":
       return "what have you seen lately?";
-    case "HelloRequest":
-      return `I mean cluster "${request.clusterId}"${
-        request.clusterUid === "" ? "" : ` (uid ${request.clusterUid})`
-      }`;
+    case "HelloRequest": {
+      const name = request.clusterId === "" ? [] : [`"${request.clusterId}"`];
+      const marks = request.clusterUid === "" ? name : [...name, `with uid ${request.clusterUid}`];
+      return marks.length === 0 ? "who are you?" : `who are you? I look for the cluster ${marks.join(" ")}`;
+    }
     case "ConsoleRequest":
       return request.line === "" ? "what is new?" : `at the console: ${request.line}`;
     case "SubmitRequest":

@@ -27,6 +27,7 @@ import { TimeJudge } from "./time_judge.ts";
 import { StoreJudge } from "./store_judge.ts";
 import { Violation } from "./violation.ts";
 import { VoteBook } from "./vote_book.ts";
+import { WrongStates } from "./wrong_states.ts";
 
 /** What the checker remembers of one node. */
 interface NodeRecord extends DiskRecord {
@@ -72,6 +73,7 @@ export class Checker {
   readonly store = new StoreJudge();
   readonly reads = new ReadJudge();
   readonly times = new TimeJudge();
+  readonly wrongStates = new WrongStates();
 
   /** @param nodes all machines, members or not */
   constructor(nodes: readonly NodeId[], beginning: Configuration) {
@@ -130,6 +132,7 @@ export class Checker {
       for (const entry of replacedSince(node, record, recovered)) this.#checkReplaced(node, entry);
     } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
     record.isOtherDisk = false;
+    this.wrongStates.mend(node);
     record.isBlank = recovered.recall === "new";
     this.#checkRestored(node, recovered.snapshot, digest);
     // What the snapshot stands for was applied once, by whichever node was first.
@@ -163,6 +166,7 @@ export class Checker {
   onInstalled(node: NodeId, position: LogPosition, digest: number, view: RaftView): void {
     const record = this.#recordOf(node);
     this.#checkRestored(node, position, digest);
+    this.wrongStates.mend(node);
     const kept = view.log.lastIndex > position.index ? record.durable.slice(position.index) : [];
     const replaced = record.durable.slice(position.index + kept.length);
     record.durable.length = 0;

@@ -31,7 +31,7 @@ const PROMISES: readonly string[] = [
 ];
 
 /** These have 32 bits. */
-const HASHES: readonly string[] = ["stateHash", "checksum"];
+const HASHES: readonly string[] = ["stateHash", "wrongHash", "checksum"];
 
 /** Returns `message` with one number damaged, and says which. */
 export function withDamagedNumber(

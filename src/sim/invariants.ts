@@ -72,6 +72,11 @@ export const INVARIANTS = {
     source: "Raft §2",
     says: "state machines that have applied the same entries are equal",
   },
+  "only-the-wrong-stop": {
+    source: "drafty",
+    says:
+      "no node is told that its state is wrong unless it is, and no leader stops while all states are equal",
+  },
   "sessions-apply-once": {
     source: "Raft §8; thesis §6.3",
     says: "a client's write takes effect at most once",

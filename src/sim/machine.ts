@@ -319,6 +319,9 @@ export class Machine {
     const isKnown = cause instanceof StorageError || cause instanceof DivergedError ||
       !(cause instanceof Error);
     if (!isKnown) throw crashOf(this.id, cause);
+    if (cause instanceof DivergedError) this.#world.checker.wrongStates.checkStop(this.id, cause);
+    // A state that differs is made anew by the next start. A log that differs stays.
+    const isContradicted = cause instanceof DivergedError && cause.code === "contradicted";
     const fate = this.#fate;
     this.#die();
     this.disk.killProcess();
@@ -326,11 +329,9 @@ export class Machine {
       this.#condition = "away";
       if (this.#isJoinDue) this.#world.queue.after(0, () => this.join(undefined));
       this.#world.tell(this.id, 12, () => "ends: it was removed from the cluster");
-    } else if (fate === "hopeless" || cause instanceof DivergedError) {
+    } else if (fate === "hopeless" || isContradicted) {
       this.#condition = "refused";
-      const reason = cause instanceof DivergedError
-        ? cause.message
-        : "too few of the others remember what it has forgotten";
+      const reason = isContradicted ? cause.message : "too few of the others remember what it has forgotten";
       this.#world.tell(this.id, 9, () => `refuses to go on: ${reason}`);
     } else {
       const reason = cause instanceof Error ? cause.message : "it was stopped";

@@ -29,7 +29,9 @@ export class StageMembers {
   add(node: NodeId): void {
     const machine = this.#world.machine(node);
     const answer = this.#wish(`node ${node} is registered`, (ended) => {
-      this.#world.operator.change({ kind: "register", id: node, address: addressAt(machine.port) }, ended);
+      // The operator asks any machine, and spares are silent: with one member, that can take many attempts.
+      const change = { kind: "register", id: node, address: addressAt(machine.port) } as const;
+      this.#world.operator.change(change, ended, LIMIT_MS);
     });
     if (answer.type !== "MembersResponse") {
       throw new Violation("expectation", `node ${node} was not registered`);

@@ -110,6 +110,16 @@ export class StageStore {
     return this.#world.machine(node).replica?.store.time.elapsedMs ?? 0;
   }
 
+  /** The state of a node goes wrong in its memory, from the next entry on and until it is made anew. */
+  spoil(node: NodeId): void {
+    this.#world.checker.wrongStates.spoil(node, this.#world.machine(node).view()?.lastApplied ?? 0);
+    this.#steps.tell(`the state of node ${node} goes wrong`);
+  }
+
+  isWrong(node: NodeId): boolean {
+    return this.#world.checker.wrongStates.has(node);
+  }
+
   /** Starts a node again, with a store that knows what `version` brings. */
   upgrade(node: NodeId, version: string): void {
     const machine = this.#world.machine(node);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ClientRequest } from "../../packraft/mod.ts";
 import type { ReplicaEvent } from "../replica/mod.ts";
 
 /** What a line is about, for a story to choose by. */
@@ -81,4 +82,9 @@ export class Trace {
 
 function hex(value: number): string {
   return (value >>> 0).toString(16).padStart(8, "0");
+}
+
+/** A hello begins every connection, and explains nothing: stories leave it out. */
+export function kindOfRequest({ type }: ClientRequest): TraceKind {
+  return type === "HelloRequest" ? "note" : "client";
 }

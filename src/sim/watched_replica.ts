@@ -85,12 +85,12 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
 
   override receive(from: NodeId, message: PeerMessage, speaker: Speaker = {}): void {
     this.#answers.received(from, message);
-    const { receive, lifeOf } = this.#watch.hooks;
+    const { node, world, hooks: { receive, lifeOf } } = this.#watch;
     const taken = receive === undefined ? message : receive(message, from, this.view());
     const heard = lifeOf === undefined
       ? speaker
       : { ...speaker, life: lifeOf(speaker.life ?? 0, from, this.view()) };
-    if (taken !== undefined) super.receive(from, taken, heard);
+    if (taken !== undefined) super.receive(from, world.checker.wrongStates.asSeenBy(node, taken), heard);
   }
 
   override request(asker: ClientAsker, request: ReplicaRequest): void {
@@ -140,7 +140,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     this.#answers.sent(to, sent);
     world.checker.onSend(node, to, sent);
     world.onMessage(node, to, sent, trueMs());
-    this.#output.send(to, sent);
+    this.#output.send(to, world.checker.wrongStates.asSeenBy(node, sent));
   }
 
   #answer(asker: ClientAsker, responses: Iterable<ClientResponse>): void {

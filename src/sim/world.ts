@@ -39,7 +39,7 @@ import { packetsIn, Questions } from "./questions.ts";
 import type { Settings } from "./settings.ts";
 import { Soundness, type SoundnessWorld } from "./soundness.ts";
 import { StoreClient } from "./store_client.ts";
-import { KIND_OF_EVENT, Trace } from "./trace.ts";
+import { KIND_OF_EVENT, kindOfRequest, Trace } from "./trace.ts";
 import { Violation } from "./violation.ts";
 import { WallClock } from "../platform/virtual/wall_clock.ts";
 
@@ -402,7 +402,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.trace.say(
       this.queue.nowMs,
       () => `${client} to node ${node}: ${sentenceOfRequest(request)}`,
-      "client",
+      kindOfRequest(request),
     );
   }
 
@@ -418,7 +418,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       times.departMs,
       () =>
         `node ${node} to ${client}: ${sentenceOfResponse(response)} (asked to ${sentenceOfRequest(request)})`,
-      "client",
+      kindOfRequest(request),
     );
     if ("sequence" in request) {
       for (const [place, index] of writtenAt(response).entries()) {

@@ -333,9 +333,12 @@ Deno.test("one wrong answer accuses nobody: it may have been damaged on its way"
 });
 
 Deno.test("a follower that is told that it has diverged says so each time, whatever the leader sends", () => {
-  const server = new TestServer(2, [1, 2, 3], { entries: logOf(1) });
-  const request = appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1, divergesAt: 1 });
+  const server = new TestServer(2, [1, 2, 3], { entries: logOf(1), hashAfter: () => 7 });
+  const heartbeat = { term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1 };
+  const request = appendRequest({ ...heartbeat, divergesAt: 1, wrongHash: 7 });
   assertEquals(eventsOf(server.receiveDurably(1, request), "diverged"), [], "it has applied nothing yet");
+  const ofAnotherState = appendRequest({ ...heartbeat, divergesAt: 1, wrongHash: 8 });
+  assertEquals(eventsOf(server.receiveDurably(1, ofAnotherState), "diverged"), []);
   for (let i = 0; i < 2; i++) {
     assertEquals(eventsOf(server.receiveDurably(1, request), "diverged"), [{
       kind: "diverged",

@@ -61,6 +61,7 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     readRound: number,
     hashIndex: number,
     divergesAt: fc.constant(0),
+    wrongHash: fc.constant(0),
     currentAtMs: number,
     entries: fc.array(entry, { maxLength: 4 }),
   }),

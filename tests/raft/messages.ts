@@ -48,6 +48,7 @@ export function appendRequest(
     readRound: fields.entries === undefined ? 1 : 0,
     hashIndex: 0,
     divergesAt: 0,
+    wrongHash: 0,
     currentAtMs: 0,
     entries: [],
     ...fields,

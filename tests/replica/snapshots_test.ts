@@ -307,6 +307,7 @@ Deno.test("who asked for a snapshot while one arrives is told of that one", () =
     readRound: 0,
     hashIndex: 0,
     divergesAt: 0,
+    wrongHash: 0,
     currentAtMs: 0,
     entries,
   });

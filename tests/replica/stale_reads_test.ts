@@ -177,13 +177,17 @@ Deno.test("if the leader cannot tell, the client is sent to it; without a leader
 
 Deno.test("a node that is told that its state is wrong ends, with exit code 5, before it sends or answers anything more", () => {
   const fixture = follower();
+  const heartbeat = { term: 1, prevLogIndex: 2, prevLogTerm: 1 };
+  fixture.receive(2, appendRequest({ ...heartbeat, leaderCommit: 1, hashIndex: 1 }));
+  const shown = fixture.sent.at(-1)?.message;
+  assert(shown?.type === "AppendEntriesResponse" && shown.hashIndex === 1);
   fixture.did.length = 0;
   fixture.sent.length = 0;
   fixture.replica.request("r1", { type: "GetRequest", key: encoder.encode("k"), mode: "any" });
   fixture.put("w1", 7);
   fixture.replica.receive(
     2,
-    appendRequest({ term: 1, prevLogIndex: 2, prevLogTerm: 1, leaderCommit: 2, divergesAt: 1 }),
+    appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongHash: shown.stateHash }),
   );
   const error = assertThrows(() => fixture.replica.flush(), DivergedError, "since entry 1");
   assertEquals([error.code, error.index, fixture.did], ["diverged", 1, []]);

@@ -8,6 +8,7 @@ import { encodeMembership, type Entry, type PeerMessage, type Range } from "../.
 import { encodeCommand } from "../../src/kv/mod.ts";
 import { NO_RESULT, type WriteResult } from "../../src/machine/mod.ts";
 import { type HardState, NOTHING_RECOVERED, type RaftView, type Recovered } from "../../src/raft/mod.ts";
+import { DivergedError } from "../../src/replica/mod.ts";
 import { beginningOf } from "../../src/sim/beginnings.ts";
 import { Checker } from "../../src/sim/checker.ts";
 import { type InvariantName, INVARIANTS } from "../../src/sim/invariants.ts";
@@ -321,6 +322,19 @@ breaks("equal-digest", "two nodes are in different states after the same entry",
   checker.onApplied(2, write(1, 1).entry, write(1, 1).result, 2);
 });
 
+breaks("only-the-wrong-stop", "a leader stops in a dispute that there is not", ({ wrongStates }) => {
+  wrongStates.checkStop(1, new DivergedError({ kind: "disputed", by: [2], index: 5 }));
+});
+
+breaks(
+  "only-the-wrong-stop",
+  "a node is called wrong at an entry where it was still right",
+  ({ wrongStates }) => {
+    wrongStates.spoil(1, 5);
+    wrongStates.checkStop(1, new DivergedError({ kind: "diverged", node: 1, index: 5 }));
+  },
+);
+
 // -------------------------------------------------------------------------------------- commitment
 
 breaks("committed-on-quorum", "a leader commits what one node of three has", (checker) => {
@@ -527,6 +541,7 @@ breaks("sync-before-send", "a leader sends entries in a term that is not durable
     readRound: 0,
     hashIndex: 0,
     divergesAt: 0,
+    wrongHash: 0,
     currentAtMs: 0,
     entries: [],
   });

@@ -26,6 +26,7 @@ Deno.test("withDamagedNumber() comes to every number of a message, and changes o
     readRound: 1,
     hashIndex: 1,
     divergesAt: 1,
+    wrongHash: 1,
     currentAtMs: 1,
     entries: [{ index: 2, term: 2, kind: "noop", data: new Uint8Array() }],
   };
@@ -50,5 +51,6 @@ Deno.test("withDamagedNumber() comes to every number of a message, and changes o
     "prevLogTerm",
     "readRound",
     "term",
+    "wrongHash",
   ]);
 });

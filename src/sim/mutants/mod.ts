@@ -12,6 +12,7 @@ import { MEMBER_MUTANTS } from "./members.ts";
 import { QUEUE_MUTANTS } from "./queues.ts";
 import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
+import { STATE_MUTANTS } from "./states.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { STORE_MUTANTS } from "./store.ts";
 import { TIME_MUTANTS } from "./time.ts";
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...STORAGE_MUTANTS,
   ...STORE_MUTANTS,
+  ...STATE_MUTANTS,
   ...MEMBER_MUTANTS,
   ...LIFE_MUTANTS,
   ...AGE_MUTANTS,

@@ -41,6 +41,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
           readRound: 0,
           hashIndex: 0,
           divergesAt: 0,
+          wrongHash: 0,
           currentAtMs: 0,
           entries: [],
         });

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { LONG_ANSWER_PAUSE_MS } from "../../node/client_listener.ts";
 import type { ByteStream, Platform, StreamUser } from "../../node/platform.ts";
 import type { SimDisk } from "../../platform/virtual/disk.ts";
 import type { Stream } from "../../platform/virtual/stream.ts";
@@ -63,9 +64,6 @@ function takesWritesForGranted(stream: ByteStream): ByteStream {
   });
 }
 
-/** Timers as short as those by which work is done in pieces. */
-const SHORT_MS = 5;
-
 export const TURN_MUTANTS: readonly Mutant[] = [
   {
     name: "syncs-after-sending",
@@ -82,12 +80,12 @@ export const TURN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "budget-not-renewed",
-    summary: "whoever has used up what a turn has room for is not called when there is room again",
+    summary: "a long answer that has used up the room of a turn does not go on when there is room again",
     origin: "a timer that was cancelled with the connection before",
     hooks: () => ({
       platform: (platform) =>
         withOther(platform, {
-          after: (delayMs, run) => delayMs < SHORT_MS ? () => {} : platform.after(delayMs, run),
+          after: (delayMs, run) => delayMs === LONG_ANSWER_PAUSE_MS ? () => {} : platform.after(delayMs, run),
         }),
     }),
     scenario: "long-answer",

@@ -14,6 +14,7 @@ import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
 import { PROGRAM_SCENARIOS } from "./programs.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
+import { STATE_SCENARIOS } from "./states.ts";
 import { STORE_SCENARIOS } from "./store.ts";
 import { TIME_SCENARIOS } from "./time.ts";
 import { TURN_SCENARIOS } from "./turns.ts";
@@ -36,6 +37,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...MEMBER_SCENARIOS,
   ...TRANSFER_SCENARIOS,
   ...NUMBER_SCENARIOS,
+  ...STATE_SCENARIOS,
   ...STORE_SCENARIOS,
   ...TIME_SCENARIOS,
   ...TURN_SCENARIOS,
