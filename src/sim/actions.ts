@@ -18,6 +18,8 @@ export type Fault =
   | { readonly kind: "heal" }
   | { readonly kind: "clog"; readonly from: NodeId; readonly to: NodeId; readonly forMs: number }
   | { readonly kind: "kill"; readonly node: NodeId }
+  /** It is told to end, as by SIGTERM: it lets another lead, answers what waits, and seals its log. */
+  | { readonly kind: "stop"; readonly node: NodeId }
   | { readonly kind: "powerCut"; readonly node: NodeId }
   | { readonly kind: "cutInOperation"; readonly node: NodeId; readonly operations: number }
   | { readonly kind: "pause"; readonly node: NodeId; readonly forMs: number }
@@ -57,6 +59,8 @@ export type Fault =
   | { readonly kind: "moveMember"; readonly node: NodeId }
   /** To this node; 0 is whichever the leader picks. */
   | { readonly kind: "transfer"; readonly node: NodeId }
+  /** Somebody asks a node all that `status`, `members`, `explain` and its page ask. */
+  | { readonly kind: "inquiry"; readonly node: NodeId }
   /** A person at the console of a node wants it in this role. */
   | { readonly kind: "newState"; readonly node: NodeId; readonly role: WishedRole };
 
@@ -98,7 +102,9 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
       return once({ kind: "clog", from: node, to, forMs: random.between(10, 5_000) });
     }
     case "kill":
-      return once({ kind: "kill", node });
+    case "stop":
+    case "inquiry":
+      return once({ kind: name, node });
     case "powerCut":
       // Now and then the whole house goes dark.
       return random.chance(0.15)
@@ -208,6 +214,10 @@ export function sentenceOfFault(fault: Fault): string {
       } ms`;
     case "kill":
       return `node ${fault.node} is killed`;
+    case "stop":
+      return `node ${fault.node} is told to stop`;
+    case "inquiry":
+      return `somebody asks node ${fault.node} how it is`;
     case "powerCut":
       return `node ${fault.node} loses power`;
     case "cutInOperation":

@@ -41,7 +41,9 @@ export class Machine {
   readonly #clock: LocalClock;
   #condition: MachineCondition = "down";
   #process: Process | undefined;
+  #node: Node | undefined;
   #replica: WatchedReplica | undefined;
+  #isStopping = false;
   /** Counts the processes. */
   #life = 0;
   /** The options in its unit file. */
@@ -143,7 +145,7 @@ export class Machine {
     const listensAt = addressAt(this.#port);
     const members = this.#joined ?? beginningOf(settings.nodes);
     const store = this.#hooks.makeStore?.() ?? new Store();
-    const node = new Node(nodeOptions(this.id, settings, members, this.flags), {
+    const node = this.#node = new Node(nodeOptions(this.id, settings, members, this.flags), {
       platform: this.#hooks.platform?.(process) ?? process,
       log: undefined,
       addresses: { listensAt },
@@ -223,6 +225,14 @@ export class Machine {
     this.#world.tell(this.id, 2, () => "is killed");
   }
 
+  /** The node is told to end. That takes a while. */
+  stop(): void {
+    const node = this.#node;
+    if (node === undefined) return;
+    this.#isStopping = true;
+    this.#process?.handle(() => node.stop());
+  }
+
   /** Power is cut: what was not synced may be lost. */
   cutPower(): void {
     const wasUp = this.isUp;
@@ -248,9 +258,19 @@ export class Machine {
   recoverFully(): void {
     this.trouble.end();
     this.setClockRate(1);
+    if (this.#isStopping) this.kill();
     if (this.isUp) this.#process?.wake();
     else if (this.#condition === "away") this.join(undefined);
     else this.start();
+  }
+
+  /**
+   * It stays down, unless the operator was about to add it. Then its disk must work: a simulated client that watches a
+   * stuck node never asks another, as the real one does.
+   */
+  setAside(): void {
+    this.kill();
+    this.trouble.end();
   }
 
   /** Its clock jumps. */
@@ -342,7 +362,8 @@ export class Machine {
   #die(): void {
     this.#process?.kill();
     this.#process = undefined;
-    this.#replica = undefined;
+    this.#node = this.#replica = undefined;
+    this.#isStopping = false;
     this.trouble.cutAfter = 0;
     if (this.#condition === "up") this.#condition = "down";
   }

@@ -42,6 +42,10 @@ export interface FaultRates {
   readonly wrongDirectory: number;
   /** Somebody at a console wants a node in another role. */
   readonly newState: number;
+  /** A node is stopped cleanly, as by SIGTERM. */
+  readonly stop: number;
+  /** Somebody asks a node how it is. That is no fault, and must be none in whatever state the node is. */
+  readonly inquiry: number;
 }
 
 export interface Settings {
@@ -115,6 +119,8 @@ export const NO_FAULTS: FaultRates = {
   impostor: 0,
   wrongDirectory: 0,
   newState: 0,
+  stop: 0,
+  inquiry: 0,
 };
 
 /** The settings of `seed`. */
@@ -142,6 +148,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
       straggleUpToMs: random.pick([20, 500, 3_000]),
     },
     faults: {
+      ...NO_FAULTS,
       partition: dial(20),
       oneWay: dial(20),
       clog: dial(15),
@@ -156,17 +163,6 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
       diskFull: dial(4),
       bitFlip: dial(3),
       wipe: dial(2),
-      addMember: 0,
-      removeMember: 0,
-      moveMember: 0,
-      transfer: 0,
-      putBack: 0,
-      otherDirectory: 0,
-      moveCluster: 0,
-      flagLeft: 0,
-      impostor: 0,
-      wrongDirectory: 0,
-      newState: 0,
     },
     // Drawn separately, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),
@@ -201,8 +197,9 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
   };
   const newState = random.chance(0.3) ? random.between(1, 30) : 0;
   const storeClients = random.pick([0, 0, 1, 3]);
+  const people = { newState, stop: dial(20), inquiry: dial(60) };
   return merged(
-    { ...drawn, spares, storeClients, faults: { ...drawn.faults, ...members, ...directories, newState } },
+    { ...drawn, spares, storeClients, faults: { ...drawn.faults, ...members, ...directories, ...people } },
     override,
   );
 }

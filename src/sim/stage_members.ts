@@ -63,6 +63,11 @@ export class StageMembers {
     });
   }
 
+  /** Tells a node to end, as SIGTERM does; no time passes. */
+  stop(node: NodeId): void {
+    this.#world.apply({ kind: "stop", node });
+  }
+
   /** Lets a node lead. Returns the answer. */
   transfer(to: NodeId): ClientResponse {
     return this.#wish(

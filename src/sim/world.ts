@@ -54,6 +54,8 @@ export interface WorldOptions {
 /** Many times what the busiest cluster of the drawn settings does. */
 const MAX_EVENTS_PER_SECOND = 200_000;
 
+const INQUIRIES = ["StatusRequest", "MembersRequest", "ExplainRequest", "SightRequest"] as const;
+
 export class World implements MachineWorld, ClientWorld, MembershipWorld, SoundnessWorld, DirectoriesWorld {
   readonly queue = new EventQueue();
   readonly history = new HistoryRecorder();
@@ -240,6 +242,10 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
         return this.network.clog(fault.from, fault.to, this.queue.nowMs + fault.forMs);
       case "kill":
         return this.machine(fault.node).kill();
+      case "stop":
+        return this.machine(fault.node).stop();
+      case "inquiry":
+        return INQUIRIES.forEach((type) => this.ask(0, fault.node, { type }, () => {}));
       case "powerCut":
         return this.machine(fault.node).cutPower();
       case "cutInOperation":
@@ -295,7 +301,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.network.dials = CALM_NETWORK;
     for (const machine of this.machines) {
       if (core.includes(machine.id)) machine.recoverFully();
-      else machine.kill();
+      else machine.setAside();
     }
     this.trace.say(
       this.queue.nowMs,

@@ -40,9 +40,11 @@ class Upgrading {
   }
 
   startWith(node: NodeId, levels: readonly string[]): void {
-    this.world.machine(node).kill();
+    const machine = this.world.machine(node);
+    machine.stop();
+    assert(this.world.advanceUntil(() => !machine.isUp, 10_000), "the node does not end");
     this.#levels.set(node, levels);
-    this.world.machine(node).start();
+    machine.start();
     this.world.advance(3_000);
   }
 

@@ -106,6 +106,8 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "believes-any-number": { scenario: "last-term", breaks: "availability" },
   "budget-not-renewed": { scenario: "long-answer", breaks: "expectation" },
   "budget-renewed-at-once": { scenario: "burst-of-reads", breaks: "expectation" },
+  "stops-without-a-successor": { scenario: "leader-stops", breaks: "expectation" },
+  "stop-means-not-done": { scenario: "stop-with-a-write", breaks: "expectation" },
   "answers-pile-up": { scenario: "burst-of-reads", breaks: "expectation" },
   "retry-is-another-write": { scenario: "answer-lost", breaks: "linearizability" },
   "silence-means-not-done": { scenario: "outcome-unknown", breaks: "linearizability" },

@@ -15,6 +15,7 @@ import { PROGRAM_SCENARIOS } from "./programs.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STATE_SCENARIOS } from "./states.ts";
+import { STOP_SCENARIOS } from "./stops.ts";
 import { STORE_SCENARIOS } from "./store.ts";
 import { TIME_SCENARIOS } from "./time.ts";
 import { TURN_SCENARIOS } from "./turns.ts";
@@ -36,6 +37,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...NETWORK_SCENARIOS,
   ...MEMBER_SCENARIOS,
   ...TRANSFER_SCENARIOS,
+  ...STOP_SCENARIOS,
   ...NUMBER_SCENARIOS,
   ...STATE_SCENARIOS,
   ...STORE_SCENARIOS,
