@@ -327,6 +327,7 @@ export class Node {
         tell: (event) => this.#tell(event),
         hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,
         isTurnLong: () => this.#watch.isLong,
+        waitForDisk: (sync) => this.#watch.waitForDisk(sync),
       },
       platform.now(),
       platform.steadyNow(),

@@ -20,6 +20,7 @@ export class TurnWatch {
   /** How many turns and other steps took long since the start. */
   longCount = 0;
   #beganMs = 0;
+  #waitedMs = 0;
   #first = "";
   #count = 0;
 
@@ -31,6 +32,7 @@ export class TurnWatch {
   /** A turn begins; `what` is its first input. */
   begin(what: string, nowMs = this.#now()): void {
     this.#beganMs = nowMs;
+    this.#waitedMs = 0;
     this.#first = what;
     this.#count = 0;
   }
@@ -40,8 +42,18 @@ export class TurnWatch {
     this.#count++;
   }
 
+  waitForDisk(sync: () => void): void {
+    const beganMs = this.#now();
+    sync();
+    this.#waitedMs += this.#now() - beganMs;
+  }
+
+  /**
+   * A turn may work for as long as it has waited for a slow disk. Otherwise each sync would use up its turn, and the node
+   * would log entries faster than it applies them.
+   */
   get isLong(): boolean {
-    return this.#now() - this.#beganMs > LONG_MS;
+    return this.#now() - this.#beganMs > Math.max(LONG_MS, 2 * this.#waitedMs);
   }
 
   /** The turn is over. `luid` is called only if the turn was long: there are thousands of turns a second. */

@@ -16,7 +16,8 @@
  * Each start makes the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again
  * once it has led, and stopped.
  *
- * The same holds if the voters that could settle it are gone. The leader waits for them as long as a restart takes.
+ * The same holds if the voters that could settle it are gone, or show no state. The leader waits for them as long as a
+ * restart takes.
  *
  * @module
  */
@@ -28,7 +29,7 @@ import type { NodeId } from "./types.ts";
 
 /** This many answers in a row without a hash are no coincidence: fewer may answer earlier questions. */
 const MAX_UNANSWERED = 16;
-/** How long a leader waits for a silent voter that could say whose state is wrong, in election timeouts. */
+/** How long a leader waits for a voter that could say whose state is wrong, in election timeouts. */
 const WITNESS_TIMEOUTS = 10;
 
 /** The entry to ask a follower about, or 0 for none. */
@@ -89,7 +90,10 @@ function noteDifference(compared: StateComparison, index: number, hash: number):
 
 function noteAgreement(compared: StateComparison, index: number): void {
   // The states are equal where they differed: the follower has ended, and has come back with the right state.
-  if (index >= compared.differsAt) compared.differsAt = 0;
+  if (index >= compared.differsAt) {
+    compared.differsAt = 0;
+    compared.disputedSinceMs = undefined;
+  }
   if (index >= compared.toldAt) compared.toldAt = 0;
   if (index >= compared.agreesUpTo) searchAfter(compared, index);
 }
@@ -121,6 +125,7 @@ function giveUpSearch(compared: StateComparison): void {
 function judge(state: ServerState, leader: Leader, from: NodeId, compared: StateComparison): void {
   const index = compared.differsAt;
   if (compared.divergesAt > 0) return;
+  const disputedMs = compared.disputedSinceMs ??= state.nowMs;
   const voters = state.voters;
   const views = voters.filter((voter) => voter !== state.id).map((voter) =>
     leader.progress.get(voter)?.comparison
@@ -133,17 +138,20 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
   const isOutvoted = differing.length >= state.quorum;
   if (state.rules.isBackedByMajority(agree, state.quorum)) {
     compared.divergesAt = index;
+    compared.disputedSinceMs = undefined;
     state.outbox.tell({ kind: "diverged", node: from, index });
   } else if (alike.length >= state.quorum) {
     state.outbox.tell({ kind: "diverged", node: state.id, index });
-  } else if (isOutvoted || (differing.length > 0 && !mayLearnMore(state, leader, index))) {
+  } else if (isOutvoted || (differing.length > 0 && !mayLearnMore(state, leader, index, disputedMs))) {
     state.outbox.tell({ kind: "disputed", by: differing, index });
   }
 }
 
 /** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
-function mayLearnMore(state: ServerState, leader: Leader, index: number): boolean {
+function mayLearnMore(state: ServerState, leader: Leader, index: number, disputedMs: number): boolean {
   const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
+  // A voter with a full disk answers for ever, and applies nothing.
+  if (disputedMs < sinceMs) return false;
   return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs }]) =>
     state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs
   );

@@ -73,6 +73,8 @@ export interface StateComparison {
   differsAt: number;
   /** The follower's hash after that entry. */
   otherHash: number;
+  /** Since when the leader has waited for others to say who is wrong. It outlasts a search that is given up. */
+  disputedSinceMs: number | undefined;
   /** How many answers in a row did not have the hash that was asked for. */
   unanswered: number;
   /** Set when it is certain that the follower's state is the wrong one: the first entry after which it is. */
@@ -123,6 +125,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
       isAgreementOld: false,
       differsAt: 0,
       otherHash: 0,
+      disputedSinceMs: undefined,
       unanswered: 0,
       divergesAt: 0,
       toldAt: 0,

@@ -10,21 +10,23 @@
 import type { Persist } from "../raft/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
 import { StorageFullError } from "../storage/errors.ts";
+import type { ReplicaOutput } from "./surroundings.ts";
+
+type DiskOutput = Pick<ReplicaOutput<unknown>, "tell" | "waitForDisk">;
 
 /** How long a full disk is left alone. */
 const RETRY_MS = 200;
 
 export class DurableBatches {
   readonly #storage: DurableStorage;
-  readonly #tellFull: (detail: string | undefined) => void;
+  readonly #output: DiskOutput;
   #waiting: Persist[] = [];
   #retryMs = -Infinity;
   #isFull = false;
 
-  /** `tellFull` gets the reason when the disk becomes full, and undefined when it has room again. */
-  constructor(storage: DurableStorage, tellFull: (detail: string | undefined) => void) {
+  constructor(storage: DurableStorage, output: DiskOutput) {
     this.#storage = storage;
-    this.#tellFull = tellFull;
+    this.#output = output;
   }
 
   get isFull(): boolean {
@@ -62,9 +64,13 @@ export class DurableBatches {
   write(nowMs: number): number | undefined {
     if (this.#waiting.length === 0 || (this.#isFull && nowMs < this.#retryMs)) return undefined;
     const sequence = this.#append(nowMs);
-    if (sequence !== undefined) this.#storage.sync();
+    if (sequence === undefined) return undefined;
+    if (this.#output.waitForDisk === undefined) this.#sync();
+    else this.#output.waitForDisk(this.#sync);
     return sequence;
   }
+
+  readonly #sync = (): void => this.#storage.sync();
 
   #append(nowMs: number): number | undefined {
     let count = 0;
@@ -86,6 +92,6 @@ export class DurableBatches {
     const isFull = detail !== undefined;
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
-    this.#tellFull(detail);
+    this.#output.tell({ kind: "diskFull", detail });
   }
 }

@@ -70,6 +70,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   #clockMs: number;
   /** When it wants to be woken, as of the last flush; `Infinity` before it and after it was woken. */
   #dueMs = Infinity;
+  #flushedCommitIndex = 0;
 
   constructor(
     options: ReplicaOptions<State>,
@@ -88,7 +89,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#store = store;
     this.#noteRestored();
     this.#timePassing = new TimePassing(this.#raft, store);
-    this.#batches = new DurableBatches(storage, (detail) => output.tell({ kind: "diskFull", detail }));
+    this.#batches = new DurableBatches(storage, output);
     this.#snapshots = new SnapshotWork({
       node: options.raft.id,
       storage,
@@ -263,8 +264,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    const upTo = this.#store.lastApplied + MAX_APPLIED_PER_FLUSH;
+    // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
+    const newCount = Math.max(0, this.#raft.commitIndex - this.#flushedCommitIndex);
+    const upTo = this.#store.lastApplied + newCount + MAX_APPLIED_PER_FLUSH;
     while (this.#perform() && this.#mayGoOn(upTo));
+    this.#flushedCommitIndex = this.#raft.commitIndex;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = this.nextWakeMs();

@@ -176,6 +176,17 @@ Deno.test("a third that stays away cannot say who is wrong: the leader does not 
   assertEquals(verdicts(cluster), []);
 });
 
+Deno.test("a third that answers and shows no state is not waited for longer than a silent one", () => {
+  const hashes = [sound, wrongFrom(9), undefined];
+  const cluster = new TestCluster(3, (id) => ({ hashAfter: hashes[id - 1] }));
+  cluster.elect(1);
+  for (let token = 1; token <= 30; token++) cluster.commit(1, token);
+  cluster.wait(9 * ELECTION_MAX_MS);
+  assertEquals(cluster.eventsOf("disputed"), [], "it may be catching up");
+  cluster.wait(3 * ELECTION_MAX_MS);
+  assertEquals(cluster.eventsOf("disputed")[0], [1, { kind: "disputed", by: [2], index: 9 }]);
+});
+
 /** Lets followers answer the leader's questions, each from its own state, until `about` is told that it is wrong. */
 function answerUntilTold(
   leader: TestServer,

@@ -72,3 +72,16 @@ Deno.test("a follower that has much to apply answers its leader between the piec
   }
   assertEquals(appliedUpTo.length > 1, true, `${appliedUpTo}`);
 });
+
+Deno.test("a follower that has few turns, each with many entries, applies them as fast as they come", () => {
+  const fixture = new Fixture(VOTERS);
+  const perTurn = 10_000;
+  for (let after = 0; after < 3 * perTurn; after += perTurn) {
+    const entries = Array.from({ length: perTurn }, (_, at) => (
+      { index: after + at + 1, term: 1, kind: "noop", data: new Uint8Array() } as const
+    ));
+    const before = { prevLogIndex: after, prevLogTerm: Math.min(after, 1) };
+    fixture.receive(2, appendRequest({ term: 1, ...before, entries, leaderCommit: after }));
+    assertEquals(fixture.replica.view().lastApplied, after);
+  }
+});
