@@ -43,7 +43,11 @@ export async function status(context: ActionContext): Promise<number> {
     committed = committedBy(statuses);
     statuses = await ask(context, Math.max(1, deadlineMs - performance.now()));
   }
-  io.out(isJson ? jsonLine(jsonFrom(statuses)) : statusTable(statuses, io) + clusterLines(statuses, io));
+  io.out(
+    isJson
+      ? jsonLine(jsonFrom(statuses))
+      : statusTable(statuses, io) + clusterLines(statuses, io) + levelLine(statuses),
+  );
   if (!statuses.some(({ reachable }) => reachable)) {
     const addresses = context.targets.map(({ address }) => nameOf(address)).join(", ");
     throw new CommandError(
@@ -131,6 +135,14 @@ function clusterLines(
     return [line.length > columns ? parts.join("\n") : line];
   });
   return [...new Set(names)].map((name) => name + "\n").join("");
+}
+
+/** Tells whoever upgrades that there is no way back any more. The leader's log has that first. */
+function levelLine(statuses: readonly NodeStatus[]): string {
+  const leader = statuses.find(({ role }) => role === "leader");
+  const version = leader?.needsVersion ??
+    statuses.find(({ needsVersion }) => needsVersion !== null)?.needsVersion;
+  return version === undefined ? "" : `its log needs version ${version} or later\n`;
 }
 
 /** The role of a node. The colour shows whether that is good. */

@@ -31,6 +31,8 @@ export interface NodeStatus {
   readonly lastApplied: number | null;
   readonly leader: number | null;
   readonly version: string | null;
+  /** The oldest version that can run with its log, once the feature level was raised. */
+  readonly needsVersion: string | null;
   readonly uptimeMs: number | null;
   /** The number of keys, and the size of all keys and values in bytes. */
   readonly keys: number | null;
@@ -100,6 +102,7 @@ function statusFrom(
     lastApplied,
     leader: leader === 0 ? null : leader,
     version: host?.version ?? null,
+    needsVersion: report.configuration.levels?.at(-1) ?? null,
     uptimeMs: host?.uptimeMs ?? null,
     keys: host?.keyCount ?? null,
     bytes: host?.dataBytes ?? null,
@@ -126,6 +129,7 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   lastApplied: null,
   leader: null,
   version: null,
+  needsVersion: null,
   uptimeMs: null,
   keys: null,
   bytes: null,

@@ -103,6 +103,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     last_applied: 57,
     leader: 1,
     version: "0.1.0",
+    needs_version: null,
     uptime_ms: 3_600_000,
     keys: 2,
     bytes: 300,
@@ -121,6 +122,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     last_applied: null,
     leader: null,
     version: null,
+    needs_version: null,
     uptime_ms: null,
     keys: null,
     bytes: null,
@@ -138,6 +140,18 @@ statusTest("client status of one node asks and shows no other", async ({ config,
   }
   assertEquals(first.requests.length, 4);
 });
+
+statusTest(
+  "client status names the version that the log needs, once the level is raised",
+  async ({ first }) => {
+    const configuration = { ...report(1).configuration, levels: ["0.2.0", "0.3.0"] };
+    first.handler = (request) => answerOf(request, report(1, { configuration }));
+    const status = (...flags: string[]) =>
+      run("client", "--server", nameOf(first.address), ...flags, "status");
+    assertEquals(cellsOf((await status()).out).at(-1), ["its log needs version 0.3.0 or later"]);
+    assertEquals(JSON.parse((await status("--json")).out)[0].needs_version, "0.3.0");
+  },
+);
 
 statusTest("client status exits with 8 when no node answers", async () => {
   const server = nameOf(refusingAddress());
