@@ -10,6 +10,7 @@ import {
   MAX_CONSOLE_TEXT_BYTES,
   MAX_EVENTS,
   MAX_HOST_BYTES,
+  MAX_MACHINE_NAME_BYTES,
   MAX_MEMBERS,
   MAX_PACES,
   MAX_PAIRS_PER_MESSAGE,
@@ -78,6 +79,10 @@ export type StatusResponse = {
   readonly dataBytes: number;
   /** The room on the disk with its data; 0 for none, and where that cannot be known. */
   readonly freeBytes: number;
+  /** The name of its state machine; absent for the key-value store. */
+  readonly machine?: string;
+  /** The newest version of that machine that brought commands, as far as this node knows; absent for the first. */
+  readonly machineVersion?: string;
 } & ClusterFields;
 
 /** The value of a key; an empty one if it was not found. */
@@ -278,21 +283,27 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
   PingResponse: { number: 0x80, schema: record({ node: varint, role: ROLE, leader: varint }) },
   StatusResponse: {
     number: 0x81,
-    schema: record({
-      node: varint,
-      role: ROLE,
-      term: varint,
-      lastLogIndex: varint,
-      commitIndex: varint,
-      lastApplied: varint,
-      leader: varint,
-      version: text({ max: MAX_VERSION_BYTES }),
-      uptimeMs: varint,
-      keyCount: varint,
-      dataBytes: varint,
-      freeBytes: varint,
-      ...CLUSTER_FIELDS,
-    }),
+    schema: withOptional(
+      record({
+        node: varint,
+        role: ROLE,
+        term: varint,
+        lastLogIndex: varint,
+        commitIndex: varint,
+        lastApplied: varint,
+        leader: varint,
+        version: text({ max: MAX_VERSION_BYTES }),
+        uptimeMs: varint,
+        keyCount: varint,
+        dataBytes: varint,
+        freeBytes: varint,
+        ...CLUSTER_FIELDS,
+        machine: text({ max: MAX_MACHINE_NAME_BYTES }),
+        machineVersion: text({ max: MAX_VERSION_BYTES }),
+      }),
+      "machine",
+      "machineVersion",
+    ),
   },
   GetResponse: { number: 0x82, schema: record({ found: bool, value: VALUE, ...AGE_FIELDS }) },
   DataResponse: {

@@ -201,6 +201,7 @@ HOST = {
 SESSION = {"clientId": 16, "sequence": INTEGER, "answeredUpTo": INTEGER}
 AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
 CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(range(33), is_text=True)}
+MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
 CODE = (
     "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "notNow",
     "otherCluster", "unauthenticated", "forbidden",
@@ -218,7 +219,7 @@ MESSAGES = {
     "DeleteRequest": (0x45, {**SESSION, "key": KEY}),
     "HelloRequest": (0x4b, {**CLUSTER, **LEVELS, "token": Bytes(range(513), is_text=True)}),
     "PingResponse": (0x80, {**NODE, "leader": INTEGER}),
-    "StatusResponse": (0x81, {**NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER}),
+    "StatusResponse": (0x81, {**NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE}),
     "GetResponse": (0x82, {"found": BOOL, "value": VALUE, **AGE}),
     "PutResponse": (0x84, {"index": INTEGER}),
     "DeleteResponse": (0x85, {"index": INTEGER, "found": BOOL}),

@@ -5,7 +5,7 @@
  */
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 import { Store } from "../kv/mod.ts";
-import { OpaqueMachine, ReplicatedState } from "../machine/mod.ts";
+import { OpaqueState, type ReplicatedState } from "../machine/mod.ts";
 import { readSurvivor } from "../replica/sole_survivor.ts";
 import { adoptDirectory } from "../storage/adoption.ts";
 import { otherMachineIn } from "../storage/directory_survey.ts";
@@ -46,5 +46,5 @@ export const runAdopt = onDirectory("adopt", (path, given, io) => {
 /** The command can adopt a directory without the code of its state machine. */
 function stateFor(fileSystem: DenoFileSystem, path: string): ReplicatedState {
   const machineName = otherMachineIn(fileSystem, path);
-  return machineName === undefined ? new Store() : new ReplicatedState(new OpaqueMachine(machineName));
+  return machineName === undefined ? new Store() : new OpaqueState(machineName);
 }

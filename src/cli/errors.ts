@@ -137,6 +137,7 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   foreignDirectory: "identity",
   removed: "identity",
   runsElsewhere: "identity",
+  otherLevels: "version",
   outdatedProgram: "version",
   // Bugs.
   badAnswer: "internal",

@@ -99,8 +99,22 @@ export function statusTable(
   statuses: readonly NodeStatus[],
   screen: Pick<CliIo, "columns" | "isColourful">,
 ): string {
+  // Whoever runs a machine of their own upgrades that.
+  const hasMachine = statuses.some(({ machine }) => machine !== null);
   return table(
-    ["node", "role", "term", "commit", "applied", "keys", "data", "room", "up", "version"],
+    [
+      "node",
+      "role",
+      "term",
+      "commit",
+      "applied",
+      "keys",
+      "data",
+      "room",
+      "up",
+      "version",
+      ...hasMachine ? ["machine"] : [],
+    ],
     statuses.map((status) => {
       const { node, term, commitIndex, lastApplied, keys, bytes, freeBytes, uptimeMs, version } = status;
       return [
@@ -114,6 +128,7 @@ export function statusTable(
         freeBytes === null ? null : sizeOf(freeBytes),
         uptimeMs === null ? null : duration(uptimeMs),
         version,
+        ...hasMachine ? [machineCell(status)] : [],
       ];
     }),
     screen,
@@ -139,10 +154,14 @@ function clusterLines(
 
 /** Tells whoever upgrades that there is no way back any more. The leader's log has that first. */
 function levelLine(statuses: readonly NodeStatus[]): string {
-  const leader = statuses.find(({ role }) => role === "leader");
-  const version = leader?.needsVersion ??
-    statuses.find(({ needsVersion }) => needsVersion !== null)?.needsVersion;
-  return version === undefined ? "" : `its log needs version ${version} or later\n`;
+  const raised = statuses.filter(({ needsVersion }) => needsVersion !== null);
+  const newest = raised.find(({ role }) => role === "leader") ?? raised[0];
+  if (newest === undefined) return "";
+  return `its log needs ${newest.machine ?? "drafty"} ${newest.needsVersion} or later\n`;
+}
+
+function machineCell({ machine, machineVersion }: NodeStatus): Cell {
+  return machineVersion === null ? machine : `${machine} ${machineVersion}`;
 }
 
 /** The role of a node. The colour shows whether that is good. */

@@ -53,7 +53,10 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
       node: id,
       joinAt: clientAddressOf(view, leader.node),
     });
-    return `node ${id} is a learner that has not begun yet: ${advice}`;
+    // It may have been started, and have ended because it is too old.
+    const version = leader.configuration.levels?.at(-1);
+    const needs = version === undefined ? "" : `, and needs version ${version} or later`;
+    return `node ${id} is a learner that has not begun yet${needs}: ${advice}`;
   }
   return `node ${id} is a learner and ${stateOf(view, leader, follower)}; ` +
     "it becomes a voter by itself when it has caught up";

@@ -31,6 +31,9 @@ export interface NodeStatus {
   readonly lastApplied: number | null;
   readonly leader: number | null;
   readonly version: string | null;
+  /** The name of its state machine, unless that is the key-value store, and the last level that it knows of it. */
+  readonly machine: string | null;
+  readonly machineVersion: string | null;
   /** The oldest version that can run with its log, once the feature level was raised. */
   readonly needsVersion: string | null;
   readonly uptimeMs: number | null;
@@ -102,6 +105,8 @@ function statusFrom(
     lastApplied,
     leader: leader === 0 ? null : leader,
     version: host?.version ?? null,
+    machine: host?.machine ?? null,
+    machineVersion: host?.machineVersion ?? null,
     needsVersion: report.configuration.levels?.at(-1) ?? null,
     uptimeMs: host?.uptimeMs ?? null,
     keys: host?.keyCount ?? null,
@@ -129,6 +134,8 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   lastApplied: null,
   leader: null,
   version: null,
+  machine: null,
+  machineVersion: null,
   needsVersion: null,
   uptimeMs: null,
   keys: null,

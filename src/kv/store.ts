@@ -3,12 +3,14 @@
  *
  * @module
  */
-import type { Pair } from "../../packraft/mod.ts";
+import { FEATURE_LEVELS, type Pair } from "../../packraft/mod.ts";
 import { ReplicatedState, Sessions } from "../machine/mod.ts";
 import { KeyValueMachine } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
 
 export class Store extends ReplicatedState<KeyValueMachine> {
+  override levels: readonly string[] = FEATURE_LEVELS;
+
   /** {@linkcode KeyValueMachine} explains the last two parameters. */
   constructor(sessions: Sessions = new Sessions(), hashSeed = 0, changeLogBytes?: number) {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes);

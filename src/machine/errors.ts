@@ -5,7 +5,7 @@
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
 
-export type MachineErrorCode = "brokenMachine" | "outdatedProgram";
+export type MachineErrorCode = "brokenMachine" | "otherLevels" | "outdatedProgram";
 
 /**
  * A state machine has broken its contract. Then the node answers nothing, and ends. The entry is in the log: the node
@@ -43,6 +43,28 @@ export class OutdatedProgramError extends DraftyError {
       `this log needs ${program} ${neededVersion} or later: start the node with that version. Its data is as it should be`,
     );
     this.neededVersion = neededVersion;
+  }
+}
+
+/** The log and this program have different names for one feature level, so they may mean different commands by it. */
+export class OtherLevelsError extends DraftyError {
+  override readonly name = "OtherLevelsError";
+  override readonly code = "otherLevels";
+  override readonly fault = "program";
+  /** Those of the log. */
+  readonly levels: readonly string[];
+  readonly knownLevels: readonly string[];
+
+  constructor(program: string, levels: readonly string[], knownLevels: readonly string[]) {
+    super(
+      `this log has the levels ${JSON.stringify(levels)}, and this build of ${program} has ` +
+        `${
+          JSON.stringify(knownLevels)
+        }: begin its levels with those of the log, and count levelOf() by that list. ` +
+        "Its data is as it should be",
+    );
+    this.levels = levels;
+    this.knownLevels = knownLevels;
   }
 }
 

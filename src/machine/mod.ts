@@ -5,9 +5,16 @@
  */
 export { inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
 export { digestOf } from "./digests.ts";
-export { MachineError, type MachineErrorCode, messageOf, OutdatedProgramError, shownKind } from "./errors.ts";
+export {
+  MachineError,
+  type MachineErrorCode,
+  messageOf,
+  OtherLevelsError,
+  OutdatedProgramError,
+  shownKind,
+} from "./errors.ts";
 export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";
-export { OpaqueMachine } from "./opaque_machine.ts";
+export { OpaqueState } from "./opaque_state.ts";
 export type { LeasedKey, OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";
 export { type OnApplied, PREPARED_AT_ONCE, ReplicatedState } from "./replicated_state.ts";
 export {

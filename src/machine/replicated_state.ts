@@ -15,7 +15,6 @@ import {
   crc32,
   decodeMembership,
   type Entry,
-  FEATURE_LEVELS,
   MAX_PAGE_BYTES,
   MAX_RESULT_BYTES,
   NO_CONFIGURATION,
@@ -24,7 +23,7 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
-import { MachineError, messageOf, OutdatedProgramError, shownKind } from "./errors.ts";
+import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
@@ -43,7 +42,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** What clients can ask of this machine beside commands and questions in bytes. */
   readonly ownRequests: OwnRequests | undefined;
   /** The feature levels that this program knows: at a higher one it does not go on. */
-  levels: readonly string[] = FEATURE_LEVELS;
+  levels: readonly string[] = [];
   protected readonly sessions: Sessions;
   /** One function for all writes: making one for each would cost more than the call. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
@@ -209,18 +208,22 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   #applyConfiguration({ index, term, data }: Entry): void {
-    this.#configuration = this.#known({ index, term, ...decodeMembership(data) });
+    const configuration = { index, term, ...decodeMembership(data) };
+    this.requireLevels(configuration);
+    this.#configuration = configuration;
     this.#historyDigest = digestOfData(this.#historyDigest, index, data);
   }
 
-  /** A configuration, if this program knows all that may be in such a log. */
-  #known(configuration: Configuration): Configuration {
-    const { levels = [] } = configuration;
+  /** Throws unless this program knows all that may be in a log with this configuration. */
+  protected requireLevels({ levels = [] }: Configuration): void {
+    // Nodes tell each other only how many levels they know. Under another name the same number means other commands.
+    if (levels.some((version, at) => version !== (this.levels[at] ?? version))) {
+      throw new OtherLevelsError(this.programName, levels, this.levels);
+    }
     const neededVersion = levels.at(-1);
     if (neededVersion !== undefined && levels.length > this.levels.length) {
       throw new OutdatedProgramError(this.programName, neededVersion);
     }
-    return configuration;
   }
 
   /** Does what a write says, without asking whether it was done before: {@linkcode ReplicatedState.apply} has. */
@@ -309,7 +312,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
     } catch (error) {
       this.#beginAnew();
-      const isOurs = error instanceof PackraftError || error instanceof OutdatedProgramError;
+      const isOurs = error instanceof PackraftError || error instanceof OutdatedProgramError ||
+        error instanceof OtherLevelsError;
       if (isOurs || source.hasFailed) throw error;
       throw malformed(`"${this.machine.name}" cannot read it: ${messageOf(error)}`);
     } finally {
@@ -319,7 +323,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   #restoreHead(page: Uint8Array, source: PageSource): void {
     const { lastApplied, historyDigest, sessionCount, time, machineName, configuration } = readHead(page);
-    this.#known(configuration); // before the machine reads what it may not understand
+    this.requireLevels(configuration); // before the machine reads what it may not understand
     const { name } = this.machine;
     if (machineName !== name) {
       throw malformed(`it is of the state machine "${machineName}", and this is "${name}"`);

@@ -5,7 +5,6 @@
  */
 import {
   type Configuration,
-  FEATURE_LEVELS,
   MAX_LEVELS,
   MAX_MACHINE_NAME_BYTES,
   MAX_VERSION_BYTES,
@@ -48,12 +47,13 @@ export function hasPast(files: FileSystem, dataDirectory: string): boolean {
 
 /** The replicated state machine before the log has changed it. */
 export function storeOf(
-  { machine, config, levels = FEATURE_LEVELS }: Partial<NodeOptions>,
+  { machine, config, levels: given }: Partial<NodeOptions>,
   platform: Pick<Platform, "random">,
 ): ReplicatedState {
   const store = machine === undefined
     ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchHistoryBytes)
     : new ReplicatedState(machine);
+  const levels = given ?? store.levels;
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);
   for (const [at, version] of levels.entries()) requireName(`levels[${at}]`, version, MAX_VERSION_BYTES);
   if (levels.length > MAX_LEVELS) {

@@ -7,7 +7,14 @@
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState } from "../machine/mod.ts";
 import type { NodeId, RaftServer, RaftView } from "../raft/mod.ts";
-import { levelIsRising, needsHigherLevel, notLeader, refusedByMachine, unknownCommand } from "./responses.ts";
+import {
+  levelIsRising,
+  needsHigherLevel,
+  notLeader,
+  refusedByMachine,
+  unknownCommand,
+  unnamedLevel,
+} from "./responses.ts";
 
 /** The answer to a command that must not be proposed; undefined if it may be. */
 export function refusalOfCommand(
@@ -31,9 +38,12 @@ export function refusalOfCommand(
   // soon as it knows. Either way the next attempt may succeed.
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
-  return neededVersion === undefined
-    ? unknownCommand(machine.name, command)
-    : needsHigherLevel(programName, neededVersion, membersBelow(level, raft.view()));
+  if (neededVersion !== undefined) {
+    return needsHigherLevel(programName, neededVersion, membersBelow(level, raft.view()));
+  }
+  return Number.isInteger(level)
+    ? unnamedLevel(machine.name, level, known.length)
+    : unknownCommand(machine.name, command);
 }
 
 /** The other members that have not said that they know a level. */

@@ -7,6 +7,7 @@ import {
   type ClientRequest,
   type ClientResponse,
   type ClientResponseOf,
+  KEY_VALUE_NAME,
   MAX_ERROR_TEXT_BYTES,
   MAX_NODE_ID,
   MAX_PUT_BYTES_AT_ONCE,
@@ -74,6 +75,7 @@ export function statusOf(
   store: ReplicatedState,
   host: HostFacts,
 ): Omit<ClientResponseOf<"StatusResponse">, "clusterId" | "clusterUid"> {
+  const { machineName: machine, levels } = store;
   return {
     type: "StatusResponse",
     node: view.id,
@@ -88,6 +90,7 @@ export function statusOf(
     keyCount: store.machine.itemCount ?? 0,
     dataBytes: store.approximateBytes,
     freeBytes: host.freeBytes,
+    ...(machine === KEY_VALUE_NAME ? {} : { machine, machineVersion: levels.at(-1) ?? "" }),
   };
 }
 
@@ -219,6 +222,14 @@ export function unknownCommand(machine: string, command: Uint8Array): ClientResp
   const message =
     `the leader's version of "${machine}" does not understand a command of ${command.length} B` +
     `${start}: mend the command, or start all members with a version that has it`;
+  return error("badRequest", "notDone", 0, message, "unknownCommand");
+}
+
+/** The machine knows the command, and the program has not told the node of the version that brought it. */
+export function unnamedLevel(machine: string, level: number, knownCount: number): ClientResponse {
+  const message =
+    `levelOf() of "${machine}" gives ${level} for this command, and the leader was started with ` +
+    `${knownCount} in levels: name that version in startNode({ levels }) on all members`;
   return error("badRequest", "notDone", 0, message, "unknownCommand");
 }
 

@@ -103,6 +103,8 @@ statusTest("client status --json has null for what is not known", async ({ confi
     last_applied: 57,
     leader: 1,
     version: "0.1.0",
+    machine: null,
+    machine_version: null,
     needs_version: null,
     uptime_ms: 3_600_000,
     keys: 2,
@@ -122,6 +124,8 @@ statusTest("client status --json has null for what is not known", async ({ confi
     last_applied: null,
     leader: null,
     version: null,
+    machine: null,
+    machine_version: null,
     needs_version: null,
     uptime_ms: null,
     keys: null,
@@ -148,7 +152,7 @@ statusTest(
     first.handler = (request) => answerOf(request, report(1, { configuration }));
     const status = (...flags: string[]) =>
       run("client", "--server", nameOf(first.address), ...flags, "status");
-    assertEquals(cellsOf((await status()).out).at(-1), ["its log needs version 0.3.0 or later"]);
+    assertEquals(cellsOf((await status()).out).at(-1), ["its log needs drafty 0.3.0 or later"]);
     assertEquals(JSON.parse((await status("--json")).out)[0].needs_version, "0.3.0");
   },
 );

@@ -177,6 +177,19 @@ explains("learners: one catches up, one is sent a snapshot, one has not begun", 
   "Nothing waits.",
 ]);
 
+explains("a learner that has not begun may be too old", [
+  leader({
+    configuration: { ...LEARNERS, levels: ["0.3.0"] },
+    followers: [follower(2), follower(3), follower(6, { role: "learner", matchIndex: 0, silentMs: 60_000 })],
+  }),
+  ...[2, 3, 4, 5].map((node) => report(node, { configuration: LEARNERS })),
+], [
+  LEADS,
+  "Node 6 is a learner that has not begun yet, and needs version 0.3.0 or later: start it with drafty --node 6 --join 127.0.0.1:9001.",
+  "Nodes 2 and 3 follow and have everything up to entry 57.",
+  "Nothing waits.",
+]);
+
 explains("an old leader that is cut off", [
   leader({
     term: 2,

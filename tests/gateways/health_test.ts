@@ -32,6 +32,8 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
     commit_index: commitIndex,
     last_applied: commitIndex,
     leader: 1,
+    machine: null,
+    machine_version: null,
     needs_version: null,
     keys: 1,
     bytes: 11,

@@ -6,7 +6,8 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { MachineError, type StateMachine } from "../../src/machine/mod.ts";
-import { HOST, testOnLoopback, until } from "./loopback.ts";
+import { run } from "../cli/capture.ts";
+import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
 
 const ANSWER = new Uint8Array(64 * 1024);
 
@@ -58,6 +59,14 @@ class Fixture implements AsyncDisposable {
   });
   #node: RunningNode | undefined;
 
+  get dataDirectory(): string {
+    return `${this.#directory}/1`;
+  }
+
+  get server(): string {
+    return `${HOST}:${this.#ports[1]}`;
+  }
+
   async start(machine: StateMachine, levels: readonly string[] = []): Promise<RunningNode> {
     const [peerPort, clientPort] = this.#ports;
     const toml =
@@ -66,7 +75,7 @@ class Fixture implements AsyncDisposable {
     return this.#node = await startNode({
       config,
       node: 1,
-      dataDirectory: `${this.#directory}/1`,
+      dataDirectory: this.dataDirectory,
       machine,
       levels,
       log: () => {},
@@ -115,6 +124,37 @@ testOnLoopback("names that would not fit into files or the log are refused at th
   await fixture.start(named("é".repeat(32)), ["v".repeat(64)]);
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
 });
+
+for (const source of ["log", "snapshot"]) {
+  testOnLoopback(
+    `the levels of a machine show in its status, and bind by name (from its ${source})`,
+    async () => {
+      await using fixture = new Fixture();
+      const levelled = () => Object.assign(new Endless(), { levelOf: () => 1 });
+      const first = await fixture.start(levelled(), ["1.0"]);
+      while ((await fixture.client.explain()).configuration.levels === undefined) await pause(20);
+      await fixture.client.submit("1");
+      const { out } = await run("client", "--server", fixture.server, "status");
+      assertMatch(out, / machine\n.* endless 1\.0\n.*\nits log needs endless 1\.0 or later\n$/s);
+      if (source === "snapshot") await fixture.client.snapshot();
+      await first.stop();
+      const adopted = await run("adopt", fixture.dataDirectory);
+      assertEquals([adopted.exitCode, adopted.err], [0, ""]);
+
+      const error = await fixture.start(levelled(), ["2.0"]).then(
+        async ({ ended }) => (await ended).error,
+        (thrown) => thrown,
+      );
+      assertEquals(error.code, "otherLevels");
+      assertMatch(
+        error.message,
+        /^this log has the levels \["1.0"\], and this build of endless has \["2.0"\]/,
+      );
+      await fixture.start(levelled(), ["1.0", "2.0"]);
+      assertEquals([...(await fixture.client.submit("1")).result], [2]);
+    },
+  );
+}
 
 testOnLoopback(
   "a machine that throws ends its node with a sentence, and goes on when it was mended",

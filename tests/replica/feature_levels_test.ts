@@ -73,6 +73,7 @@ Deno.test("a command above the cluster's level is refused, with the version that
   passTime(replica, 200, 230);
   hear(1);
   assertEquals([submit(0), submit(1)], ["SubmitResponse", "SubmitResponse"]);
+  assertMatch(`${submit(2)}`, /^badRequest: levelOf\(\) of "levelled" gives 2 .* started with 1 in levels/);
 });
 
 Deno.test("a command that comes just before the node wins its election does not slip into the log", () => {

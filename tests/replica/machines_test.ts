@@ -1,7 +1,7 @@
 /** Commands and questions in bytes, as a replica takes them: here for the key-value store, which is a machine like others. */
 import { assert, assertEquals } from "@std/assert";
 import type { ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
-import { OpaqueMachine } from "../../src/machine/mod.ts";
+import { OpaqueState } from "../../src/machine/mod.ts";
 import { answersTo } from "../../src/replica/query_answers.ts";
 import { Fixture } from "./fixture.ts";
 
@@ -100,7 +100,7 @@ Deno.test("a question that the machine refuses is a bad request, in the machine'
 
 Deno.test("long answers that a machine has made at once are not kept: it is asked again when they can be sent", () => {
   let answer = new Uint8Array(5_000);
-  const machine = Object.assign(new OpaqueMachine("long"), { query: () => [answer] });
+  const machine = Object.assign(new OpaqueState("long").machine, { query: () => [answer] });
   const responses = answersTo(
     GET,
     machine,

@@ -4,9 +4,19 @@
  *
  * @module
  */
+import { ReplicatedState } from "./replicated_state.ts";
 import { NO_RESULT, type StateMachine } from "./state_machine.ts";
 
-export class OpaqueMachine implements StateMachine {
+export class OpaqueState extends ReplicatedState {
+  constructor(machineName: string) {
+    super(new OpaqueMachine(machineName));
+  }
+
+  /** It carries out no command, so none is too new for it. */
+  protected override requireLevels(): void {}
+}
+
+class OpaqueMachine implements StateMachine {
   readonly name: string;
   readonly digest = 0;
   #snapshotBytes = 0;
