@@ -11,6 +11,8 @@ import type { TroubleLog } from "./trouble_log.ts";
 
 /** A turn should end after this time. */
 const LONG_MS = 10;
+/** The most work after a slow sync. With more, a disk that stalls for half an election timeout would depose a leader. */
+const MAX_EXTRA_MS = 30;
 /** The log shows turns of at least this length. On a busy machine any turn may take some ten milliseconds. */
 const TOLD_MS = 100;
 
@@ -49,11 +51,12 @@ export class TurnWatch {
   }
 
   /**
-   * A turn may work for as long as it has waited for a slow disk. Otherwise each sync would use up its turn, and the node
+   * A turn may work for as long as it has waited for a slow disk, up to a limit. Otherwise each sync would use up its turn, and the node
    * would log entries faster than it applies them.
    */
   get isLong(): boolean {
-    return this.#now() - this.#beganMs > Math.max(LONG_MS, 2 * this.#waitedMs);
+    return this.#now() - this.#beganMs >
+      Math.max(LONG_MS, this.#waitedMs + Math.min(this.#waitedMs, MAX_EXTRA_MS));
   }
 
   /** The turn is over. `luid` is called only if the turn was long: there are thousands of turns a second. */

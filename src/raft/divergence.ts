@@ -16,7 +16,7 @@
  * Each start makes the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again
  * once it has led, and stopped.
  *
- * The same holds if the voters that could settle it are gone, or show no state. The leader waits for them as long as a
+ * The same holds if the voters that could settle it are gone, or do not get the entry. The leader waits for them as long as a
  * restart takes.
  *
  * @module
@@ -35,9 +35,20 @@ const WITNESS_TIMEOUTS = 10;
 /** The entry to ask a follower about, or 0 for none. */
 export function hashIndexFor(leader: Leader, compared: StateComparison): number {
   const { agreesUpTo, differsAt, isAgreementOld } = compared;
-  if (differsAt === 0) return leader.hashIndex;
+  if (differsAt === 0) {
+    // One that lags never has the newest hash, and one that began with a later snapshot never has the disputed one.
+    return (compared.unanswered % 2 === 1 && disputedAfter(leader, agreesUpTo)) || leader.hashIndex;
+  }
   if (isAgreementOld) return agreesUpTo;
   return differsAt - agreesUpTo > 1 ? Math.floor((agreesUpTo + differsAt) / 2) : differsAt;
+}
+
+/** An entry after `index` about which the leader waits for witnesses, or 0. */
+function disputedAfter(leader: Leader, index: number): number {
+  for (const { comparison: { disputedSinceMs, differsAt } } of leader.progress.values()) {
+    if (disputedSinceMs !== undefined && differsAt > index) return differsAt;
+  }
+  return 0;
 }
 
 /**
@@ -105,7 +116,7 @@ function searchAfter(compared: StateComparison, index: number): void {
 
 /** A follower that was restored from a snapshot not long ago has no hashes from before it: the search ends there. */
 function noteUnanswered(leader: Leader, compared: StateComparison): void {
-  if (compared.differsAt === 0 || ++compared.unanswered < MAX_UNANSWERED) return;
+  if (++compared.unanswered < MAX_UNANSWERED || compared.differsAt === 0) return;
   compared.unanswered = 0;
   const asked = hashIndexFor(leader, compared);
   if (asked < compared.differsAt) searchAfter(compared, asked);
@@ -150,10 +161,10 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
 /** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
 function mayLearnMore(state: ServerState, leader: Leader, index: number, disputedMs: number): boolean {
   const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
-  // A voter with a full disk answers for ever, and applies nothing.
-  if (disputedMs < sinceMs) return false;
-  return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs }]) =>
-    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs
+  return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs, matchIndex }]) =>
+    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs &&
+    // One that has the entry will apply it. One with a full disk answers for ever, and never gets it.
+    (matchIndex >= index || disputedMs >= sinceMs)
   );
 }
 

@@ -75,7 +75,7 @@ export const INVARIANTS = {
   "only-the-wrong-stop": {
     source: "drafty",
     says:
-      "no node is told that its state is wrong unless it is, and no leader stops while all states are equal",
+      "no node is told that its state is wrong unless it is, and no leader stops in a dispute unless a state has gone wrong",
   },
   "sessions-apply-once": {
     source: "Raft §8; thesis §6.3",

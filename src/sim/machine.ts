@@ -44,6 +44,8 @@ export class Machine {
   #node: Node | undefined;
   #replica: WatchedReplica | undefined;
   #isStopping = false;
+  /** Whether it was healed while it was stopping. It has to end by itself, and then starts at once. */
+  #isStartDue = false;
   /** Counts the processes. */
   #life = 0;
   /** The options in its unit file. */
@@ -258,7 +260,7 @@ export class Machine {
   recoverFully(): void {
     this.trouble.end();
     this.setClockRate(1);
-    if (this.#isStopping) this.kill();
+    this.#isStartDue = this.#isStopping;
     if (this.isUp) this.#process?.wake();
     else if (this.#condition === "away") this.join(undefined);
     else this.start();
@@ -343,6 +345,7 @@ export class Machine {
     // A state that differs is made anew by the next start. A log that differs stays.
     const isContradicted = cause instanceof DivergedError && cause.code === "contradicted";
     const fate = this.#fate;
+    if (this.#isStartDue) this.#world.queue.after(0, () => this.start());
     this.#die();
     this.disk.killProcess();
     if (fate === "removed") {
@@ -363,7 +366,7 @@ export class Machine {
     this.#process?.kill();
     this.#process = undefined;
     this.#node = this.#replica = undefined;
-    this.#isStopping = false;
+    this.#isStopping = this.#isStartDue = false;
     this.trouble.cutAfter = 0;
     if (this.#condition === "up") this.#condition = "down";
   }

@@ -21,18 +21,18 @@ Deno.test("TurnWatch counts long turns, and names what a very long one began wit
   ]);
 });
 
-Deno.test("TurnWatch lets a turn work for as long as it has waited for a slow disk, and no longer for a quick one", () => {
+Deno.test("TurnWatch lets a turn work for as long as it has waited for a slow disk, within limits", () => {
   let nowMs = 0;
   const now = () => nowMs;
   const watch = new TurnWatch(new TroubleLog(() => {}, now), now);
-  const workedMs = [30, 1].map((syncMs) => {
+  const workedMs = [20, 1, 120].map((syncMs) => {
     watch.begin("AppendEntriesRequest");
     watch.waitForDisk(() => nowMs += syncMs);
     const syncedMs = nowMs;
     while (!watch.isLong) nowMs++;
     return nowMs - syncedMs;
   });
-  assertEquals(workedMs, [31, 10]);
+  assertEquals(workedMs, [21, 10, 31]);
 });
 
 Deno.test("TurnWatch sees what belongs to no turn", () => {

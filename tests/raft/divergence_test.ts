@@ -176,15 +176,58 @@ Deno.test("a third that stays away cannot say who is wrong: the leader does not 
   assertEquals(verdicts(cluster), []);
 });
 
-Deno.test("a third that answers and shows no state is not waited for longer than a silent one", () => {
-  const hashes = [sound, wrongFrom(9), undefined];
-  const cluster = new TestCluster(3, (id) => ({ hashAfter: hashes[id - 1] }));
-  cluster.elect(1);
-  for (let token = 1; token <= 30; token++) cluster.commit(1, token);
-  cluster.wait(9 * ELECTION_MAX_MS);
-  assertEquals(cluster.eventsOf("disputed"), [], "it may be catching up");
-  cluster.wait(3 * ELECTION_MAX_MS);
-  assertEquals(cluster.eventsOf("disputed")[0], [1, { kind: "disputed", by: [2], index: 9 }]);
+/** A leader that writes at each heartbeat. Node 2 shows `stateOfTwo`; node 3 has its log and its state as far as it says. */
+class Dispute {
+  stateOfTwo = wrongFrom(9);
+  readonly #leader = settledLeaderOf([1, 2, 3], 2, logOf(1, 1, 1, 1), { hashAfter: sound });
+
+  /** The first verdict within `forMs`, as the kind of event and the node that is called wrong. */
+  verdict(forMs: number, third: (lastLogIndex: number) => { matchIndex: number; applied: number }): string {
+    const leader = this.#leader;
+    for (let passedMs = 0; passedMs < forMs; passedMs += HEARTBEAT_MS) {
+      leader.propose(leader.view.lastLogIndex);
+      leader.wait(HEARTBEAT_MS);
+      for (const { to, message } of sentOf(leader.settle(), "AppendEntriesRequest")) {
+        const last = leader.view.lastLogIndex;
+        const { matchIndex, applied } = to === 3 ? third(last) : { matchIndex: last, applied: last };
+        const hashIndex = message.hashIndex <= applied ? message.hashIndex : 0;
+        const stateHash = (to === 3 ? sound : this.stateOfTwo)(hashIndex);
+        const ready = leader.receiveDurably(
+          to,
+          appendResponse({ term: 2, matchIndex, hashIndex, stateHash }),
+        );
+        if (eventsOf(ready, "disputed").length > 0) return "disputed";
+        for (const { node } of eventsOf(ready, "diverged")) return `node ${node}`;
+      }
+    }
+    return "none";
+  }
+}
+
+const FULL_DISK = () => ({ matchIndex: 5, applied: 5 });
+
+Deno.test("a third that answers and never gets the entry is not waited for longer than a silent one", () => {
+  const dispute = new Dispute();
+  assertEquals(dispute.verdict(9 * ELECTION_MAX_MS, FULL_DISK), "none");
+  assertEquals(dispute.verdict(3 * ELECTION_MAX_MS, FULL_DISK), "disputed");
+});
+
+Deno.test("a third that has the entry is waited for, and is asked about it though it lags", () => {
+  const dispute = new Dispute();
+  assertEquals(dispute.verdict(15 * ELECTION_MAX_MS, (last) => ({ matchIndex: last, applied: 5 })), "none");
+  assertEquals(
+    dispute.verdict(ELECTION_MAX_MS, (last) => ({ matchIndex: last, applied: last - 20 })),
+    "node 2",
+  );
+});
+
+Deno.test("the wait for a witness begins anew with each dispute", () => {
+  const dispute = new Dispute();
+  assertEquals(dispute.verdict(8 * ELECTION_MAX_MS, FULL_DISK), "none");
+  dispute.stateOfTwo = sound;
+  assertEquals(dispute.verdict(ELECTION_MAX_MS, FULL_DISK), "none");
+  dispute.stateOfTwo = wrongFrom(9);
+  assertEquals(dispute.verdict(8 * ELECTION_MAX_MS, FULL_DISK), "none");
 });
 
 /** Lets followers answer the leader's questions, each from its own state, until `about` is told that it is wrong. */
