@@ -248,7 +248,7 @@ itself as soon as they have answered. That is for when some of them will never a
 one of its machines. Shows what the directory has, and asks first. The node must be down.
 
 Exit codes: 0 adopted, or there was no need, 1 the answer was no, 2 usage, 4 not a data directory, or in use,
-5 something is missing in it.`,
+5 something is missing in it, 10 it needs a later version of drafty.`,
     examples: ["drafty adopt data/1", "drafty adopt data/1 --yes"],
     load: async () => (await import("./adopt_command.ts")).runAdopt,
   },
@@ -264,7 +264,8 @@ kept beside it. The other nodes join the new cluster with empty directories.
 
 While a majority of the nodes can be started, start them instead: then nothing is lost.
 
-Exit codes: 0 recovered, 1 the answer was no, 2 usage, 4 not a data directory, in use, or without any entry.`,
+Exit codes: 0 recovered, 1 the answer was no, 2 usage, 4 not a data directory, in use, or without any entry,
+7 it is of another state machine, 10 it needs a later version of drafty.`,
     examples: ["drafty recover data/1", "drafty recover data/1 --yes"],
     load: async () => (await import("./recover_command.ts")).runRecover,
   },

@@ -4,6 +4,7 @@
  * @module
  */
 import { decodeMembership, KEY_VALUE_NAME, type Membership, singlesOf } from "../../packraft/mod.ts";
+import { textOfMembership } from "../console/mod.ts";
 import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
 import {
@@ -134,8 +135,8 @@ function textOfRecord(record: InspectedRecord, machine: string): string {
 function textOfEntry(entry: Entry, machine: string): string {
   if (entry.kind === "noop") return "no-op";
   if (entry.kind === "configuration") {
-    const members = membersOf(entry)?.map(({ id, role }) => `${id} (${role})`);
-    return members === undefined ? unreadable(entry) : `members: ${members.join(", ")}`;
+    const membership = membershipOf(entry);
+    return membership === undefined ? unreadable(entry) : textOfMembership(membership);
   }
   const write = writeOf(entry, machine);
   if (write === undefined) return unreadable(entry);
@@ -203,8 +204,9 @@ function jsonOfRecord(record: InspectedRecord, machine: string): unknown {
 
 function jsonOfEntry(entry: Entry, machine: string): Readonly<Record<string, unknown>> {
   if (entry.kind === "noop") return { entry: "noop" };
-  const members = entry.kind === "configuration" ? membersOf(entry) : undefined;
-  if (members !== undefined) {
+  const membership = entry.kind === "configuration" ? membershipOf(entry) : undefined;
+  if (membership !== undefined) {
+    const { members, levels = [] } = membership;
     return {
       entry: "configuration",
       members: members.map(({ id, host, peerPort, clientPort, role }) => ({
@@ -214,6 +216,7 @@ function jsonOfEntry(entry: Entry, machine: string): Readonly<Record<string, unk
         clientPort,
         role,
       })),
+      levels,
     };
   }
   const write = writeOf(entry, machine);
@@ -246,8 +249,8 @@ function isShown(record: InspectedRecord, { from, to }: Range): boolean {
   return index >= from && index <= to;
 }
 
-function membersOf({ data }: Entry): Membership["members"] | undefined {
-  return asFarAsReadable(() => decodeMembership(data).members);
+function membershipOf({ data }: Entry): Membership | undefined {
+  return asFarAsReadable(() => decodeMembership(data));
 }
 
 /** The name of the state machine whose commands these are. */

@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { allSinglesOf, decodeMembership, type Entry, KEY_VALUE_NAME } from "../../packraft/mod.ts";
+import {
+  allSinglesOf,
+  decodeMembership,
+  type Entry,
+  KEY_VALUE_NAME,
+  type Membership,
+} from "../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
 import { type Replica, shown } from "../replica/mod.ts";
@@ -57,10 +63,16 @@ function contentOf({ kind, data }: Entry, machineName: string): string {
     case "noop":
       return "a leader begins its term";
     case "configuration":
-      return `members: ${decodeMembership(data).members.map(({ id, role }) => `${id} (${role})`).join(", ")}`;
+      return textOfMembership(decodeMembership(data));
     case "command":
       return commandText(data, machineName);
   }
+}
+
+/** With the level, or the entry that raises it would look like the one before. */
+export function textOfMembership({ members, levels = [] }: Membership): string {
+  const needs = levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`;
+  return `members: ${members.map(({ id, role }) => `${id} (${role})`).join(", ")}${needs}`;
 }
 
 function commandText(data: Uint8Array, machineName: string): string {

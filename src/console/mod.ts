@@ -5,6 +5,7 @@
  */
 export { CONSOLE_COMMANDS, type ConsoleNode, type LinkReport } from "./commands.ts";
 export { Consoles } from "./consoles.ts";
+export { textOfMembership } from "./entries.ts";
 export {
   detailsOfEvent,
   type Log,

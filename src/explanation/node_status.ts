@@ -109,7 +109,8 @@ function statusFrom(
     machineVersion: host?.machineVersion ?? null,
     needsVersion: report.configuration.levels?.at(-1) ?? null,
     uptimeMs: host?.uptimeMs ?? null,
-    keys: host?.keyCount ?? null,
+    // Another machine need not count anything. "0 keys" would say that its state is empty.
+    keys: host === undefined || (host.machine !== undefined && host.keyCount === 0) ? null : host.keyCount,
     bytes: host?.dataBytes ?? null,
     freeBytes: host === undefined || (host.freeBytes === 0 && !isDiskFull) ? null : host.freeBytes,
   };

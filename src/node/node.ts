@@ -220,7 +220,7 @@ export class Node {
   /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
   #receiveStranger(envelope: PeerEnvelope, message: PeerMessage): void {
     if (this.#ending.hasEnded) return;
-    const { committedConfiguration, leader } = this.#replica.view();
+    const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
     const theirs = this.#strangers.heardStranger(envelope.from, envelope, {
       voters,
@@ -229,7 +229,11 @@ export class Node {
     if (theirs !== undefined) {
       return this.#ending.fail(
         isSameCluster(theirs, this.#cluster)
-          ? withAnotherMachine(this.#options, this.#replica.store.machineName, machineOf(envelope))
+          ? withAnotherMachine(this.#options, {
+            own: this.#replica.store.machineName,
+            theirs: machineOf(envelope),
+            hasEntries: lastLogIndex > 0,
+          })
           : inAnotherCluster(this.#options, this.#cluster, theirs),
       );
     }

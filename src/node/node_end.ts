@@ -52,11 +52,20 @@ export function inAnotherCluster(
 }
 
 /** The error of a node whose members run another state machine. */
-export function withAnotherMachine({ node, dataDirectory }: NodeOptions, own: string, theirs: string): Error {
+export function withAnotherMachine(
+  { node, dataDirectory }: NodeOptions,
+  { own, theirs, hasEntries }: {
+    readonly own: string;
+    readonly theirs: string;
+    readonly hasEntries: boolean;
+  },
+): Error {
+  const advice = hasEntries
+    ? "keep it, as what it holds may be nowhere else"
+    : "it holds no entry, so move it out of the way first";
   return new IdentityError(
     `node ${node} runs the state machine "${own}", and most voters ${JSON.stringify(theirs)}; ` +
-      `start all nodes with the cluster's program. ${dataDirectory} is only for "${own}": ` +
-      "keep it, as what it holds may be nowhere else",
+      `start all nodes with the cluster's program. ${dataDirectory} is only for "${own}": ${advice}`,
     "foreignCluster",
   );
 }

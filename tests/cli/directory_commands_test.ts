@@ -115,17 +115,19 @@ directoryTest("drafty log says who the members are since an entry that changes t
       { ...common, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
       { ...common, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
     ],
+    levels: ["0.3.0"],
   });
   append(path, { index: 32, term: 2, kind: "configuration", data });
   assertStringIncludes(
     (await run("log", path)).out,
-    "entry 32 of term 2: members: 3 (voter), 4 (learner)\n",
+    "entry 32 of term 2: members: 3 (voter), 4 (learner); the log needs version 0.3.0 or later\n",
   );
   const lines = (await run("log", path, "--from", "32", "--json")).out.trim().split("\n");
   const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
   assertSpelling(entry);
-  assertEquals([entry.entry, entry.members[1]], [
+  assertEquals([entry.entry, entry.levels, entry.members[1]], [
     "configuration",
+    ["0.3.0"],
     { node: 4, host: "127.0.0.1", peer_port: 8004, client_port: 9004, role: "learner" },
   ]);
 });

@@ -1,5 +1,5 @@
 /** What a real node says of itself over HTTP. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import type { StateMachine } from "../../src/machine/mod.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { testOnLoopback } from "../node/loopback.ts";
@@ -60,4 +60,6 @@ testOnLoopback("a node with another state machine has the port, and no databases
   await using node = await HttpNode.start(1, { machine });
   assertEquals((await node.get("/healthz")).status, 200);
   assertEquals((await node.get("/kv/snapshot_read")).status, 404);
+  const opened = await node.fetch("/", { method: "POST" });
+  assertMatch(`${opened.status} ${await opened.text()}`, /^404 this node runs another state machine/);
 });

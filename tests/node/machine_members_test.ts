@@ -4,6 +4,7 @@ import { Counter } from "../../examples/counter/counter.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
+import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
@@ -41,7 +42,7 @@ testOnLoopback(
       assertEquals([error?.code, await roleOfNew()], ["foreignCluster", "learner"]);
       assertMatch(
         reason,
-        /^node 2 runs the state machine "key-value", and most voters "counter"; .* keep it/,
+        /^node 2 runs the state machine "key-value", and most voters "counter"; .* holds no entry, so move it/,
       );
 
       const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
@@ -65,3 +66,9 @@ testOnLoopback(
     }
   },
 );
+
+Deno.test("a node of another machine is told to keep its directory if that holds any entry", () => {
+  const options = { node: 2, dataDirectory: "data/2" } as NodeOptions;
+  const { message } = withAnotherMachine(options, { own: "key-value", theirs: "counter", hasEntries: true });
+  assertMatch(message, /data\/2 is only for "key-value": keep it/);
+});

@@ -136,6 +136,10 @@ for (const source of ["log", "snapshot"]) {
       await fixture.client.submit("1");
       const { out } = await run("client", "--server", fixture.server, "status");
       assertMatch(out, / machine\n.* endless 1\.0\n.*\nits log needs endless 1\.0 or later\n$/s);
+      assertEquals(
+        JSON.parse((await run("client", "--server", fixture.server, "--json", "status")).out)[0].keys,
+        null,
+      );
       if (source === "snapshot") await fixture.client.snapshot();
       await first.stop();
       const adopted = await run("adopt", fixture.dataDirectory);

@@ -57,6 +57,12 @@ export class FrontDoor implements HttpService {
       return this.#guard.refuse(visit, route.audience) ?? route.answer(visit, exchange);
     }
     if (this.#databases?.hasPath(path)) return this.#databases.answer(request, exchange);
+    if (this.#databases === undefined && (path === "/" || path.startsWith("/db/"))) {
+      return sentence(
+        404,
+        "this node runs another state machine, and is no database of Deno KV; / is a page for browsers",
+      );
+    }
     if (here.length === 0) {
       return sentence(404, `there is nothing here; there is something at ${this.#paths().join(", ")}`);
     }
