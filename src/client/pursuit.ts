@@ -201,6 +201,11 @@ function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */
 function brokenOff(server: ServerAddress, outcome: Outcome): NoAnswerError {
-  const why = outcome.kind === "answered" ? "it answered with something else" : outcome.reason;
+  const why = outcome.kind === "answered" ? reasonIn(outcome.responses) : outcome.reason;
   return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ask again for all of it`);
+}
+
+function reasonIn(responses: readonly ClientResponse[]): string {
+  const last = responses.at(-1);
+  return last?.type === "ErrorResponse" ? last.message : "it answered with something else";
 }

@@ -331,6 +331,7 @@ export class Node {
         tell: (event) => this.#tell(event),
         hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,
         isTurnLong: () => this.#watch.isLong,
+        now: () => platform.now(),
         waitForDisk: (sync) => this.#watch.waitForDisk(sync),
       },
       platform.now(),

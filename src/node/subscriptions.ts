@@ -79,7 +79,7 @@ export class Subscriptions {
       subscribed.isSilent = false;
       this.#ready.delete(subscribed);
       if (news.hasNews) this.#ready.add(subscribed); // behind the others
-      if (message.isOver) {
+      if (news.isOver) {
         this.#forget(subscribed);
         overCount++;
       }

@@ -88,10 +88,7 @@ import type {
   TimeStamp,
 } from "./types.ts";
 
-/**
- * The most entries that are handed out to be applied at once. A server may have a million of them to apply after a
- * restart, and must still hear its leader in between.
- */
+/** By default so many entries are handed out at once. A server must still hear its leader while it applies a million. */
 const MAX_COMMITTED = 512;
 
 export class RaftServer {
@@ -169,8 +166,8 @@ export class RaftServer {
     }
   }
 
-  /** All that is to be done now. Each thing is handed out once. */
-  ready(): Ready {
+  /** All that is to be done now. Each thing is handed out once. A batch comes whole, even beyond `maxCommitted`. */
+  ready(maxCommitted = MAX_COMMITTED): Ready {
     const state = this.#state;
     this.#view = undefined;
     flushReads(state);
@@ -179,7 +176,7 @@ export class RaftServer {
     flushTransfer(state);
     // This includes entries that are not durable here: a quorum has them. So a leader whose disk is full still answers
     // reads.
-    const upTo = Math.min(state.commitIndex, state.handedToApply + MAX_COMMITTED);
+    const upTo = Math.min(state.commitIndex, state.handedToApply + maxCommitted);
     const committed = state.log.slice(state.handedToApply, upTo);
     const last = committed.at(-1);
     if (last !== undefined) state.handedToApply = lastIndexOf(last);

@@ -6,6 +6,7 @@
 import type { ClientRequest, ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
 import type { OwnRequests, OwnWrite, Read, ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
+import type { ApplyPace } from "./apply_pace.ts";
 
 /** Requests that a replica answers. Only the node knows what has been seen of its messages. */
 export type ReplicaRequest = Exclude<ClientRequest, ClientRequestOf<"SightRequest">>;
@@ -32,6 +33,7 @@ export type Write = OwnWrite | ClientRequestOf<"SubmitRequest">;
 export interface RequestDesk<Asker> {
   readonly raft: RaftServer;
   readonly store: ReplicatedState;
+  readonly pace: Pick<ApplyPace, "count">;
   readonly clusterId: string;
   readonly isDiskFull: () => boolean;
   readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;

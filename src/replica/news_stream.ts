@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
-import { MachineError, type ReplicatedState, type StateMachine, type Subscription } from "../machine/mod.ts";
+import { type ClientResponse, type ClientResponseOf, MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
+import { messageOf, type ReplicatedState, type StateMachine, type Subscription } from "../machine/mod.ts";
 
 import { refusedByMachine, unwatchable } from "./responses.ts";
 
@@ -63,12 +63,18 @@ export class NewsStream {
     return this.#isOver;
   }
 
-  /** What has happened and was not told yet. That may be nothing: even so it is worth a response now and then. */
-  take(): ClientResponseOf<"SubscribeResponse"> {
+  /**
+   * What has happened and was not told yet. That may be nothing: even so it is worth a response now and then. If the
+   * machine fails, only this subscription ends: no state depends on it, and the caller may be outside any turn.
+   */
+  take(): ClientResponse {
     try {
       return this.#take();
     } catch (error) {
-      throw new MachineError(this.#state.machineName, "failed to give the news of a subscription", error);
+      this.end();
+      return refusedByMachine(
+        `the state machine "${this.#state.machineName}" failed to give its news: ${messageOf(error)}`,
+      );
     }
   }
 
@@ -83,6 +89,9 @@ export class NewsStream {
       if (next === undefined) isDrained = true;
       else if (next.length === 0) this.#isLooking = true;
       else {
+        if (next.length > MAX_ANSWER_BYTES) {
+          throw new RangeError(`it has ${next.length} B; ${MAX_ANSWER_BYTES} are allowed`);
+        }
         news.push(next);
         sizeBytes += next.length;
       }

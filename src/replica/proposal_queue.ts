@@ -12,8 +12,6 @@ import { Writes } from "./waiting_writes.ts";
 
 /** A batch of this many bytes need not wait for more. An entry holds no more, unless it is a single command. */
 const FULL_BATCH_BYTES = 256 * 1024;
-/** The most commands in an entry: it is applied in one go, and whatever else has arrived waits for that. */
-const MAX_COMMANDS = 512;
 
 /**
  * Holds writes until they are proposed. Each batch costs a sync on every node and a message to and from every follower,
@@ -53,11 +51,15 @@ export class ProposalQueue<Asker> {
     if (this.#writes.askers.length > 0) yield this.#writes;
   }
 
-  /** Adds the commands of a request. They go into one entry, so that all are committed, or none. */
-  add(asker: Asker, request: Write, own: OwnRequests | undefined): void {
+  /**
+   * Adds the commands of a request. They go into one entry, so that all are committed, or none.
+   *
+   * @param maxCommands how many the entry may have with those of other requests
+   */
+  add(asker: Asker, request: Write, own: OwnRequests | undefined, maxCommands: number): void {
     const count = requestCountOf(request);
     const batch = this.#batch;
-    const isFull = this.#writes.commandCount + count > MAX_COMMANDS;
+    const isFull = this.#writes.commandCount + count > maxCommands;
     if (isFull || batch.length + bytesOf(request) > FULL_BATCH_BYTES) this.#closeBatch();
     for (let place = 0; place < count; place++) {
       const writer = batch.begin();

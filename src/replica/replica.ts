@@ -28,6 +28,7 @@ import {
   type WishedRole,
 } from "../raft/mod.ts";
 import type { EntriesRead } from "../storage/durable_storage.ts";
+import { ApplyPace } from "./apply_pace.ts";
 import type { ReplicaRequest } from "./asked.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { DivergedError } from "./errors.ts";
@@ -62,6 +63,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   readonly #sending: SnapshotSending;
   readonly #receiving: SnapshotReceiving;
   readonly #requests: Requests<Asker>;
+  readonly #pace = new ApplyPace();
   readonly #succession = new Succession();
   readonly #timePassing: TimePassing;
   #isStopping = false;
@@ -104,6 +106,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests = new Requests({
       raft: this.#raft,
       store,
+      pace: this.#pace,
       clusterId: options.clusterId,
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
@@ -300,20 +303,22 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   #perform(): boolean {
     const first = this.#begin();
-    const unfinished: Ready[] = [];
-    let hasApplied = false;
-    if (this.#raft.isLeader) {
-      hasApplied = this.#finish(first);
+    const readies = [first];
+    const finishedCount = this.#raft.isLeader ? 1 : 0;
+    if (finishedCount > 0) {
+      this.#finish(first);
       this.#output.answered?.();
-    } else unfinished.push(first);
-    while (this.#write()) unfinished.push(this.#begin());
-    for (const ready of unfinished) hasApplied = this.#finish(ready) || hasApplied;
-    return hasApplied;
+    }
+    while (this.#write()) readies.push(this.#begin());
+    for (let at = finishedCount; at < readies.length; at++) this.#finish(readies[at] as Ready);
+    // Last: a snapshot must not overtake entries that were handed out, and are not applied yet.
+    for (const { chunksToStore } of readies) for (const chunk of chunksToStore) this.#storeChunk(chunk);
+    return readies.some(({ committed, chunksToStore }) => committed.length + chunksToStore.length > 0);
   }
 
   /** Sends what may be sent, and queues what must become durable. */
   #begin(): Ready {
-    const ready = this.#raft.ready();
+    const ready = this.#raft.ready(this.#pace.count);
     this.#requireSoundState(ready);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
@@ -323,17 +328,15 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return ready;
   }
 
-  /** Applies what is committed, answers, and all else that nobody waits for at a disk. Returns whether the state went on. */
-  #finish(ready: Ready): boolean {
+  /** Applies what is committed, answers, and all else that nobody waits for at a disk. */
+  #finish(ready: Ready): void {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted, this.#nowMs);
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
     for (const refused of ready.refused) this.#requests.refused(refused);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
     this.#sendChunks(ready);
-    for (const chunk of ready.chunksToStore) this.#storeChunk(chunk);
     for (const event of ready.events) this.#tell(event);
-    return ready.committed.length > 0 || ready.chunksToStore.length > 0;
   }
 
   /** Runs before anything is sent or answered: nobody may see an unsound state. */
@@ -360,14 +363,18 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   protected applyAll(committed: readonly Entry[]): void {
     if (committed.length === 0) return;
     const stateHashes: number[] = [];
+    const beganMs = this.#output.now?.() ?? 0;
+    let executedCount = 0;
     for (const entry of committed) {
       this.#store.apply(entry, (index, result) => {
         if (entry.kind === "configuration") this.#nameCluster();
         this.#output.applied?.(entry, index, result);
         this.#requests.writes.applied(entry, index, result);
+        if (result?.kind === "done" && result.index === index) executedCount++;
         stateHashes.push(this.#store.digest);
       });
     }
+    this.#pace.note(executedCount, (this.#output.now?.() ?? 0) - beganMs);
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes });
   }
 
@@ -396,7 +403,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     // Overtaken by what was installed or applied in the same turn.
     if (position.index <= this.#store.lastApplied) return stored(request.totalBytes);
     const keepsLog = () => this.#raft.view().log.termAt(position.index) === position.term;
-    const result = this.#receiving.store(request, this.#store, keepsLog);
+    const result = this.#receiving.store(request, this.#snapshots, keepsLog);
     switch (result.kind) {
       case "stored":
         return stored(result.nextOffset);

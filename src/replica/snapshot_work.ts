@@ -56,7 +56,9 @@ export class SnapshotWork<Asker> {
 
   maybeBegin(nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
-    if (this.#taking.isDue(nowMs) && lastApplied > (snapshot?.index ?? 0)) this.#begin(nowMs);
+    // Askers without one under way: a restore has ended theirs, and then failed.
+    const isOwed = this.#askers.length > 0 && !this.#taking.isUnderWay;
+    if ((isOwed || this.#taking.isDue(nowMs)) && lastApplied > (snapshot?.index ?? 0)) this.#begin(nowMs);
   }
 
   /** Does a slice of the work. Returns the snapshot if it is durable now. */
@@ -81,6 +83,15 @@ export class SnapshotWork<Asker> {
   stop(response: ClientResponse): void {
     this.#answerAll(response);
     this.#taking.abort();
+  }
+
+  /**
+   * Restores the state from another node's snapshot. The node's own capture ends first: a machine may put writes aside
+   * during a capture, and would add them to the restored state when it ends.
+   */
+  restore(pages: Iterable<Uint8Array>): void {
+    this.#taking.abort();
+    this.#options.store.restore(pages);
   }
 
   /**

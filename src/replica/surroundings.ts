@@ -49,6 +49,8 @@ export interface ReplicaOutput<Asker> {
   answered?(): void;
   /** Whether work that can wait should wait for the next call: during a turn this node hears nobody. */
   isTurnLong?(): boolean;
+  /** The time in milliseconds, as it goes on within a turn. */
+  now?(): number;
   /** Calls `sync`, and may take its time. */
   waitForDisk?(sync: () => void): void;
   /** Whether this turn may answer more reads. If not, they wait for a later call, which `nextWakeMs` asks for. */

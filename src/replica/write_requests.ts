@@ -54,7 +54,8 @@ export class WriteRequests<Asker> {
 
   handle(asker: Asker, request: Write): void {
     const refusal = this.#refusalOf(request) ?? this.#desk.refusalOfMore();
-    if (refusal === undefined) this.#proposals.add(asker, request, this.#desk.store.ownRequests);
+    const { store, pace } = this.#desk;
+    if (refusal === undefined) this.#proposals.add(asker, request, store.ownRequests, pace.count);
     else this.#answer(asker, refusal);
   }
 

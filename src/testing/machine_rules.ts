@@ -12,7 +12,7 @@ import {
 } from "../../packraft/mod.ts";
 import { digestOf, shownKind, type Subscription } from "../machine/mod.ts";
 import type { MachineHost } from "./machine_host.ts";
-import { changesCommand, ignoresOffset, keepsCommand } from "./memory_rules.ts";
+import { changesCommand, ignoresOffset, keepsCommand, sharedAnswer } from "./memory_rules.ts";
 import { inAnotherWorld } from "./other_world.ts";
 import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./trial.ts";
 
@@ -32,6 +32,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "no bytes make apply() throw, and no time passTime()", problemOf: whatApplyThrows },
   { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult },
   { rule: "pages have 1 B to 2 MiB, and answers at most 1 MiB, each in a Uint8Array", problemOf: wrongPiece },
+  { rule: "each answer has memory of its own", problemOf: sharedAnswer },
   { rule: "the bytes of a command are not changed", problemOf: changesCommand },
   {
     rule: "the same commands make the same state and have the same results, at any time and with any luck",
@@ -48,6 +49,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "restore() brings back all that was captured, and nothing else", problemOf: badRestore },
   { rule: "restore() without pages brings back the beginning", problemOf: badBeginning },
   { rule: "query() answers from the moment at which its first answer was taken", problemOf: movingAnswers },
+  { rule: "a query outlasts restore(), and its end changes nothing", problemOf: queryAcrossRestore },
   { rule: "prepare() changes nothing, whatever the commands", problemOf: changingPreparation },
   { rule: "levelOf() gives a whole number from 0, or Infinity, for any bytes", problemOf: noLevel },
   {
@@ -234,6 +236,33 @@ function movingAnswers({ make, commands, questions }: Trial): string | undefined
   }
 }
 
+/** A follower may answer a long query while its leader sends it a snapshot. */
+function queryAcrossRestore(trial: Trial): string | undefined {
+  const { make, commands, questions } = trial;
+  const half = commands.length >>> 1;
+  const leader = make();
+  leader.applyAll(commands);
+  for (const question of questions) {
+    const host = make();
+    host.applyAll(commands.slice(0, half));
+    const then = digestOfAll(host.query(question));
+    const walk = host.query(question)[Symbol.iterator]();
+    const first = walk.next();
+    if (first.done === true) continue;
+    host.applyAll(commands.slice(half, half + (half >>> 1)));
+    host.restore(leader.machine.capture(), commands.length);
+    if (digestOfAll([first.value, ...restOf(walk)]) !== then) {
+      return `the answers to ${shown(question)} changed when the state was restored during the query`;
+    }
+    const difference = differenceOf(
+      stateOf(leader, trial),
+      stateOf(host, trial),
+      "when that query had ended",
+    );
+    if (difference !== undefined) return difference;
+  }
+}
+
 function changingPreparation(trial: Trial): string | undefined {
   const { make, commands } = trial;
   const host = make();
@@ -287,7 +316,7 @@ function changingSubscription(trial: Trial): string | undefined {
   const subscriptions = watched.flatMap((question) => host.subscribe(question, () => {}) ?? []);
   if (subscriptions.length === 0) return undefined;
   for (const one of [host, unwatched]) one.applyAll(commands);
-  subscriptions.forEach(newsOf);
+  for (const subscription of subscriptions) newsOf(subscription);
   return differenceOf(stateOf(unwatched, trial), stateOf(host, trial), "with a subscriber") ??
     changeByAsking(trial, watched, (asked, question) => asked.subscribe(question, () => {})?.end());
 }
@@ -327,14 +356,16 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
     });
     if (prompt?.subscription === undefined || late?.subscription === undefined) return undefined;
     // A node looks once without being called.
-    const told = newsOf(prompt.subscription);
+    const told = newsOf(prompt.subscription, copyOf);
     for (const command of commands) {
       prompt.isCalled = false;
       prompt.host.apply(command);
-      const news = newsOf(prompt.subscription);
+      const news = newsOf(prompt.subscription, copyOf);
       told.push(...news);
       const wrong = told.findIndex((one) => !(one instanceof Uint8Array));
       if (wrong >= 0) return `next() gave ${shownKind(told[wrong])} as news; give bytes, or undefined`;
+      const long = news.find(({ length }) => length > MAX_ANSWER_BYTES);
+      if (long !== undefined) return `there was news of ${long.length} B; give at most 1 MiB`;
       if (news.length > 0 && !prompt.isCalled) {
         return `there was news after ${shown(command)}, and changed() was not called`;
       }
@@ -344,7 +375,7 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
     if (digestOfAll(told) !== digestOfAll(newsOf(late.subscription)) && late.subscription.isOver !== true) {
       return `two subscribers to ${
         shown(question)
-      } got different news: one read after each command, one at the end`;
+      } got different news: one read after each command, one at the end (has each its own memory?)`;
     }
     late.isCalled = false;
     late.subscription.end();
@@ -356,14 +387,19 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
 // --------------------------------------------------------------------------------------------- helpers
 
 /** All that there is to take. It ends with the first that is not bytes: a `null` for "no news" would come for ever. */
-function newsOf(subscription: Subscription): Uint8Array[] {
+function newsOf(subscription: Subscription, keep = (news: Uint8Array) => news): Uint8Array[] {
   const news: Uint8Array[] = [];
   for (let one = subscription.next(); one !== undefined; one = subscription.next()) {
     if (!(one instanceof Uint8Array)) return [...news, one];
     // No bytes are no news: they only say that the machine is still looking.
-    if (one.length > 0) news.push(one);
+    if (one.length > 0) news.push(keep(one));
   }
   return news;
+}
+
+/** Beside news that was kept as it came, this shows a machine that uses one buffer for all. */
+function copyOf(bytes: Uint8Array): Uint8Array {
+  return bytes.slice();
 }
 
 function restOf(walk: Iterator<Uint8Array>): Uint8Array[] {

@@ -89,3 +89,14 @@ export function keepsCommand(trial: Trial): string | undefined {
     "when commands were overwritten afterwards",
   );
 }
+
+/** A node takes several answers before it sends them. */
+export function sharedAnswer({ make, commands, questions }: Trial): string | undefined {
+  const host = make();
+  host.applyAll(commands);
+  for (const question of questions) {
+    const taken = Array.from(host.query(question), (answer) => ({ answer, digest: digestOf(answer) }));
+    if (taken.every(({ answer, digest }) => digestOf(answer) === digest)) continue;
+    return `an answer to ${shown(question)} changed when the next ones were taken`;
+  }
+}

@@ -193,17 +193,28 @@ testOnLoopback("a machine that cannot restore its first state is named as broken
   );
 });
 
-testOnLoopback("a machine whose subscription throws is named as broken", async () => {
-  await using fixture = new Fixture();
-  const node = await fixture.start(
-    Object.assign(new Endless(), { subscribe: () => ({ next: fail, end() {} }) }),
-  );
-  await fixture.client.submit("1");
-  await assertRejects(() => Array.fromAsync(fixture.client.subscribe("", { timeoutMs: 1_000 })));
-  const { error, reason } = await node.ended;
-  assertEquals(error?.code, "brokenMachine");
-  assertMatch(reason, /"endless" failed to give the news of a subscription: oh\./);
-});
+for (
+  const [problem, next] of [["oh", fail], ["it has 2000000 B", () => new Uint8Array(2_000_000)]] as const
+) {
+  for (const goodCount of [0, 3]) {
+    testOnLoopback(
+      `news that cannot be given ends its subscription only (${problem}, after ${goodCount})`,
+      async () => {
+        await using fixture = new Fixture();
+        let left = goodCount;
+        const subscribe = () => ({ next: () => left-- > 0 ? ANSWER : next(), end() {} });
+        await fixture.start(Object.assign(new Endless(), { subscribe }));
+        await fixture.client.submit("1");
+        await assertRejects(
+          () => Array.fromAsync(fixture.client.subscribe("")),
+          Error,
+          `"endless" failed to give its news: ${problem}`,
+        );
+        assertEquals([...(await fixture.client.submit("1")).result], [2]);
+      },
+    );
+  }
+}
 
 testOnLoopback("a machine whose digest throws is named as broken", async () => {
   await using fixture = new Fixture();

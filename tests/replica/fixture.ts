@@ -24,6 +24,9 @@ export class Fixture {
   diskIsFull = false;
   /** What can wait is left to the next call. */
   isTurnLong = false;
+  /** How long the state machine seems to take. */
+  msPerCommand = 0;
+  #appliedMs = 0;
   /** Answers are not taken, but kept here. */
   isReaderSlow = false;
   readonly unread: Iterable<ClientResponse>[] = [];
@@ -66,7 +69,11 @@ export class Fixture {
         answered: () => {
           if (this.did.at(-1)?.startsWith("answer ")) this.did.push("answers leave");
         },
-        applied: (_entry, index) => this.did.push(`apply ${index}`),
+        applied: (_entry, index) => {
+          this.did.push(`apply ${index}`);
+          this.#appliedMs += this.msPerCommand;
+        },
+        now: () => this.#appliedMs,
         tell: (event) => this.events.push(event),
         isTurnLong: () => this.isTurnLong,
       },

@@ -319,6 +319,45 @@ Deno.test("who asked for a snapshot while one arrives is told of that one", () =
   assertEquals([answer.index, answer.totalBytes], [101, pieces[0]?.totalBytes]);
 });
 
+function noopsUpTo(length: number) {
+  return Array.from(
+    { length },
+    (_, at) => ({ index: at + 1, term: 1, kind: "noop" as const, data: new Uint8Array() }),
+  );
+}
+
+Deno.test("a snapshot that comes in one turn with more entries than are applied at once does not overtake them", () => {
+  const [whole] = someSnapshot(1_000_000, 1_200);
+  assert(whole !== undefined);
+  const node = new Node([1, 2, 3]);
+  node.replica.receive(2, appendRequest({ term: 5, entries: noopsUpTo(1_100), leaderCommit: 1_100 }));
+  node.receive(2, whole);
+  assertEquals([node.replica.view().lastApplied, node.replica.store.pairCount], [1_201, 1_200]);
+});
+
+Deno.test("a machine's capture is ended before it is restored from the snapshot of another node", () => {
+  const pieces = someSnapshot();
+  const node = new Node([1, 2, 3]);
+  node.receive(2, appendRequest({ term: 5, entries: noopsUpTo(1), leaderCommit: 1 }));
+  const { machine } = node.replica.store;
+  const restore = machine.restore.bind(machine);
+  const calls: string[] = [];
+  machine.capture = function* () {
+    try {
+      yield Uint8Array.of(1);
+    } finally {
+      calls.push("the capture ends");
+    }
+  };
+  machine.restore = (...parts) => {
+    calls.push("restore");
+    restore(...parts);
+  };
+  node.ask("snapshot", { type: "SnapshotRequest" });
+  for (const piece of pieces) node.receive(2, piece);
+  assertEquals(calls, ["the capture ends", "restore"]);
+});
+
 Deno.test("pieces that come twice, too late or out of order change nothing: the answer says which one is wanted", () => {
   const pieces = someSnapshot();
   const node = new Node([1, 2, 3]);

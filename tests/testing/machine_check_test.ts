@@ -74,6 +74,13 @@ class Texts implements StateMachine {
   }
 }
 
+const ONE_BUFFER = new Uint8Array(4 * MAX_TEXT_BYTES);
+
+function inBuffer(buffer: Uint8Array, bytes: Uint8Array): Uint8Array {
+  buffer.set(bytes);
+  return buffer.subarray(0, bytes.length);
+}
+
 const SAMPLES = {
   commands: ["apple", "pear", "apricot", "plum"].map((text) => encoder.encode(text)),
   questions: ["", "a"].map((text) => encoder.encode(text)),
@@ -552,6 +559,47 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
         if (question.length > 1) this.texts = [];
         return super.subscribe(question, changed);
+      }
+    },
+  ],
+  [
+    /each answer has memory of its own/,
+    "gives all answers in one buffer",
+    class extends Texts {
+      override *query(question: Uint8Array): Generator<Uint8Array> {
+        const buffer = new Uint8Array(4 * MAX_TEXT_BYTES);
+        for (const answer of super.query(question)) yield inBuffer(buffer, answer);
+      }
+    },
+  ],
+  ...([
+    [/has each its own memory/, "all news in one buffer", (news: Uint8Array) => inBuffer(ONE_BUFFER, news)],
+    [/news of 2000000 B/, "news that is too long", () => new Uint8Array(2_000_000)],
+  ] as const).map(([rule, what, instead]) =>
+    [
+      rule,
+      `gives ${what}`,
+      class extends Texts {
+        override subscribe(question: Uint8Array, changed: () => void): Subscription {
+          const { next, end } = super.subscribe(question, changed);
+          return { end, next: () => [next()].map((news) => news && instead(news))[0] };
+        }
+      },
+    ] as const
+  ),
+  [
+    /a query outlasts restore\(\).*restored during the query/,
+    "empties the list of an open query when it is restored",
+    class extends Texts {
+      readonly #open = new Set<Uint8Array[]>();
+      override *query(question: Uint8Array): Generator<Uint8Array> {
+        const answers = [...super.query(question)];
+        this.#open.add(answers);
+        yield* answers;
+      }
+      override restore(pages: Iterable<Uint8Array>): void {
+        for (const answers of this.#open) answers.length = 0;
+        super.restore(pages);
       }
     },
   ],

@@ -1,0 +1,39 @@
+/** A slow state machine gets few commands at a time, so that its node still hears the others. */
+import { assertEquals } from "@std/assert";
+import { ApplyPace } from "../../src/replica/apply_pace.ts";
+import { Fixture } from "./fixture.ts";
+
+/** The counts after each of some goes, in which the machine gets as many commands as it may. */
+function countsAt(pace: ApplyPace, msPerCommand: number, goCount: number): number[] {
+  return Array.from({ length: goCount }, () => {
+    pace.note(pace.count, pace.count * msPerCommand);
+    return pace.count;
+  });
+}
+
+Deno.test("ApplyPace finds what fits into 10 ms, and comes back when the machine is quick again", () => {
+  const pace = new ApplyPace();
+  assertEquals(countsAt(pace, 0.001, 2), [512, 512]);
+  assertEquals(countsAt(pace, 1, 3), [64, 10, 10]);
+  assertEquals(countsAt(pace, 50, 2), [1, 1]);
+  pace.note(0, 0);
+  assertEquals(pace.count, 1, "a go of retries says nothing");
+  assertEquals(countsAt(pace, 0, 10), [2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
+});
+
+Deno.test("a leader with a slow machine makes small batches, and applies one of them in a long turn", () => {
+  const fixture = new Fixture([1, 2, 3], 100);
+  fixture.leadSettled();
+  fixture.msPerCommand = 1;
+  for (const sequence of [1, 2]) {
+    fixture.put(`w${sequence}`, sequence);
+    fixture.replica.flush();
+    fixture.acknowledge(1 + sequence);
+  }
+  for (let sequence = 3; sequence < 28; sequence++) fixture.put(`w${sequence}`, sequence);
+  fixture.replica.flush();
+  assertEquals(fixture.replica.view().log.slice(3, 28).map(({ count }) => count), [10, 10, 5]);
+  fixture.isTurnLong = true;
+  fixture.acknowledge(28);
+  assertEquals(fixture.replica.view().lastApplied, 13);
+});
