@@ -8,15 +8,19 @@
  * @module
  */
 
-/** A quick machine always gets this many. */
-const MAX_COUNT = 512;
 const AIMED_MS = 10;
 /** The count changes by these factors at most. One slow go may have been a pause of the process. */
 const MOST_SHRINKING = 8;
 const MOST_GROWTH = 2;
 
 export class ApplyPace {
-  #count = MAX_COUNT;
+  readonly #maxCount: number;
+  #count: number;
+
+  /** @param maxCount what a quick machine gets */
+  constructor(maxCount = 512) {
+    this.#count = this.#maxCount = maxCount;
+  }
 
   /** The most commands in one go. */
   get count(): number {
@@ -27,6 +31,6 @@ export class ApplyPace {
   note(count: number, tookMs: number): void {
     if (count === 0) return;
     const fitting = Math.max(count * AIMED_MS / tookMs, this.#count / MOST_SHRINKING, 1);
-    this.#count = Math.floor(Math.min(fitting, this.#count * MOST_GROWTH, MAX_COUNT));
+    this.#count = Math.floor(Math.min(fitting, this.#count * MOST_GROWTH, this.#maxCount));
   }
 }

@@ -63,7 +63,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   readonly #sending: SnapshotSending;
   readonly #receiving: SnapshotReceiving;
   readonly #requests: Requests<Asker>;
-  readonly #pace = new ApplyPace();
+  readonly #pace: ApplyPace;
   readonly #succession = new Succession();
   readonly #timePassing: TimePassing;
   #isStopping = false;
@@ -89,6 +89,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const raftOptions = { ...options.raft, configuration, encodeTimeStamp, levels: store.levels };
     this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, steadyMs);
     this.#store = store;
+    this.#pace = new ApplyPace(options.maxCommandsAtOnce);
     this.#noteRestored();
     this.#timePassing = new TimePassing(this.#raft, store);
     this.#batches = new DurableBatches(storage, output);

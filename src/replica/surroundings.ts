@@ -23,6 +23,8 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly maxPendingRequests: number;
   /** The most batches of writes that may be on their way to a majority; what comes meanwhile makes the next one. */
   readonly maxUncommittedBatches: number;
+  /** The most commands in a batch, and the most that are applied in one go; by default 512. */
+  readonly maxCommandsAtOnce?: number;
   /** The least growth of the log after which a snapshot is taken, in bytes. */
   readonly snapshotAfterBytes: number;
   /** How many bytes of a snapshot go into one message to another node. */

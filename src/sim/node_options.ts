@@ -80,6 +80,7 @@ export function replicaOptions(
       ...(mutant?.rules === undefined ? {} : { rules: { ...RAFT_RULES, ...mutant.rules } }),
     },
     maxPendingRequests: MAX_PENDING_REQUESTS,
+    maxCommandsAtOnce: settings.maxCommandsAtOnce,
     snapshotChunkBytes: settings.snapshotChunkBytes,
   };
 }

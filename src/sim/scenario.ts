@@ -96,6 +96,7 @@ const SETTINGS: Omit<Settings, "nodes"> = {
   lingerMs: 10_000,
   maxAppendBytes: 1_000_000,
   maxInflightAppends: 64,
+  maxCommandsAtOnce: 512,
   shortWrite: 0,
   segmentBytes: 1_000_000,
   snapshotAfterBytes: 1_000_000_000,

@@ -76,6 +76,7 @@ export interface Settings {
   /** Small windows and batches, so that their edges are met. */
   readonly maxAppendBytes: number;
   readonly maxInflightAppends: number;
+  readonly maxCommandsAtOnce: number;
   readonly shortWrite: number;
   /** Small segments, and snapshots as often as the run has time for. */
   readonly segmentBytes: number;
@@ -168,6 +169,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
     hasTls: new Random(seed, "tls").chance(0.3),
     ambush: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
+    maxCommandsAtOnce: new Random(seed, "at once").pick([1, 3, 512, 512]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,
     maxAppendBytes: random.pick([64, 1_000, 1_000_000]),
     maxInflightAppends: random.pick([1, 4, 64]),
