@@ -99,7 +99,7 @@ export function statusTable(
   statuses: readonly NodeStatus[],
   screen: Pick<CliIo, "columns" | "isColourful">,
 ): string {
-  // Whoever runs a machine of their own upgrades that.
+  // People who upgrade a machine of their own need to see its version, and not only that of drafty.
   const hasMachine = statuses.some(({ machine }) => machine !== null);
   return table(
     [

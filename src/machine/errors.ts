@@ -56,12 +56,10 @@ export class OtherLevelsError extends DraftyError {
   readonly knownLevels: readonly string[];
 
   constructor(program: string, levels: readonly string[], knownLevels: readonly string[]) {
+    const [logged, known] = [JSON.stringify(levels), JSON.stringify(knownLevels)];
     super(
-      `this log has the levels ${JSON.stringify(levels)}, and this build of ${program} has ` +
-        `${
-          JSON.stringify(knownLevels)
-        }: begin its levels with those of the log, and count levelOf() by that list. ` +
-        "Its data is as it should be",
+      `this log has the levels ${logged}, and this build of ${program} has ${known}: ` +
+        "begin its levels with those of the log, and count levelOf() by that list. Its data is as it should be",
     );
     this.levels = levels;
     this.knownLevels = knownLevels;

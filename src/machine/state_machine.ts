@@ -107,8 +107,8 @@ export interface StateMachine {
    * The answers to a question, each of at most 1 MiB. The node takes them one at a time, as it has room for them; if it
    * does not want them all, it calls `return`. All of them show the state at the moment at which the first was taken,
    * whatever is applied or restored in between. Give each answer memory of its own: the node takes several before it
-   * sends them. Give short answers as an array: they leave at once. If an array has more than
-   * 4 KiB, the node drops it, and asks again when it has room.
+   * sends them. Give short answers as an array: they leave at once. If an array has more than 4 KiB, the node drops it,
+   * and asks again when it has room.
    *
    * It changes nothing. If it throws, the client gets the message of the error, which should say what is wrong.
    */
@@ -116,8 +116,9 @@ export interface StateMachine {
 
   /**
    * The whole state in pages of 1 B to 2 MiB, as it is when the first page is taken. The node takes the others while it
-   * goes on applying commands; if it does not want them all, it calls `return`. It does that before any `restore`.
-   * Equal states have equal pages. No pages at all stand for the state of the beginning. Give each page memory of its own.
+   * goes on applying commands; if it does not want them all, it calls `return`. No capture is open during `restore`.
+   * Equal states have equal pages. No pages at all stand for the state of the beginning. Give each page memory of its
+   * own.
    */
   capture(): Iterable<Uint8Array>;
 

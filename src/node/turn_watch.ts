@@ -51,8 +51,8 @@ export class TurnWatch {
   }
 
   /**
-   * A turn may work for as long as it has waited for a slow disk, up to a limit. Otherwise each sync would use up its turn, and the node
-   * would log entries faster than it applies them.
+   * A turn may work for as long as it has waited for a slow disk, up to a limit. Otherwise each sync would use up
+   * its turn, and the node would log entries faster than it applies them.
    */
   get isLong(): boolean {
     return this.#now() - this.#beganMs >

@@ -16,8 +16,8 @@
  * Each start makes the state anew from snapshot and log. So a server with a flipped bit in its memory is sound again
  * once it has led, and stopped.
  *
- * The same holds if the voters that could settle it are gone, or do not get the entry. The leader waits for them as long as a
- * restart takes.
+ * The same holds if the voters that could settle it are gone, or do not get the entry. The leader waits for them as
+ * long as a restart takes.
  *
  * @module
  */
