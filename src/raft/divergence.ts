@@ -31,6 +31,8 @@ import type { NodeId } from "./types.ts";
 const MAX_UNANSWERED = 16;
 /** How long a leader waits for a voter that could say whose state is wrong, in election timeouts. */
 const WITNESS_TIMEOUTS = 10;
+/** The same for one that has the entry in its log. It may only lag, but it may also have no hash that is asked for. */
+const LAGGING_WITNESS_TIMEOUTS = 60;
 
 /** The entry to ask a follower about, or 0 for none. */
 export function hashIndexFor(leader: Leader, compared: StateComparison): number {
@@ -160,11 +162,13 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
 
 /** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
 function mayLearnMore(state: ServerState, leader: Leader, index: number, disputedMs: number): boolean {
-  const sinceMs = state.nowMs - WITNESS_TIMEOUTS * state.options.electionTimeoutMs.max;
+  const isWithin = (timeouts: number, sinceMs: number) =>
+    state.nowMs - sinceMs <= timeouts * state.options.electionTimeoutMs.max;
   return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs, matchIndex }]) =>
-    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index && heardMs >= sinceMs &&
-    // One that has the entry will apply it. One with a full disk answers for ever, and never gets it.
-    (matchIndex >= index || disputedMs >= sinceMs)
+    state.voters.includes(node) && differsAt === 0 && agreesUpTo < index &&
+    isWithin(WITNESS_TIMEOUTS, heardMs) &&
+    // A voter with a full disk answers for ever, and never gets further.
+    isWithin(matchIndex >= index ? LAGGING_WITNESS_TIMEOUTS : WITNESS_TIMEOUTS, disputedMs)
   );
 }
 

@@ -40,6 +40,7 @@ export class NewsStream {
   #hasNews = false;
   #isLooking = false;
   #isOver = false;
+  #failure: string | undefined;
 
   /** @throws whatever the machine throws for a question that it does not understand */
   constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array) {
@@ -68,14 +69,23 @@ export class NewsStream {
    * machine fails, only this subscription ends: no state depends on it, and the caller may be outside any turn.
    */
   take(): ClientResponse {
+    if (this.#failure === undefined) return this.#take();
+    this.end();
+    return refusedByMachine(
+      `the state machine "${this.#state.machineName}" failed to give its news: ${this.#failure}`,
+    );
+  }
+
+  /** After a failure it gives no bytes, so that the news before it still leaves. */
+  #next(): Uint8Array | undefined {
     try {
-      return this.#take();
+      const next = this.#subscription.next();
+      if (next === undefined || next.length <= MAX_ANSWER_BYTES) return next;
+      this.#failure = `it has ${next.length} B; ${MAX_ANSWER_BYTES} are allowed`;
     } catch (error) {
-      this.end();
-      return refusedByMachine(
-        `the state machine "${this.#state.machineName}" failed to give its news: ${messageOf(error)}`,
-      );
+      this.#failure = messageOf(error);
     }
+    return new Uint8Array();
   }
 
   #take(): ClientResponseOf<"SubscribeResponse"> {
@@ -85,13 +95,10 @@ export class NewsStream {
     let isDrained = false;
     this.#isLooking = false;
     while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
-      const next = this.#subscription.next();
+      const next = this.#next();
       if (next === undefined) isDrained = true;
       else if (next.length === 0) this.#isLooking = true;
       else {
-        if (next.length > MAX_ANSWER_BYTES) {
-          throw new RangeError(`it has ${next.length} B; ${MAX_ANSWER_BYTES} are allowed`);
-        }
         news.push(next);
         sizeBytes += next.length;
       }

@@ -15,7 +15,7 @@
  * @module
  */
 import { type ClientResponseOf, encodeTimeStamp, type Entry, type PeerMessage } from "../../packraft/mod.ts";
-import { OutdatedProgramError, type ReplicatedState } from "../machine/mod.ts";
+import type { ReplicatedState } from "../machine/mod.ts";
 import {
   type ChunkToStore,
   type LogPosition,
@@ -31,8 +31,8 @@ import type { EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_pace.ts";
 import type { ReplicaRequest } from "./asked.ts";
 import { DurableBatches } from "./durable_batches.ts";
-import { DivergedError } from "./errors.ts";
 import type { ReplicaEvent } from "./events.ts";
+import { requireSoundState } from "./fatal_events.ts";
 import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
 import { Requests } from "./requests.ts";
 import { type HostFacts, shuttingDown } from "./responses.ts";
@@ -275,7 +275,13 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#flushedCommitIndex = this.#raft.commitIndex;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
-    this.#dueMs = this.nextWakeMs();
+    this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
+  }
+
+  /** A leader's own work is no standstill. Else its clock would stop during a backlog, and with it its heartbeats. */
+  #workedUpToMs(): number {
+    const nowMs = this.#raft.isLeader ? this.#output.now?.() : undefined;
+    return Math.min(nowMs ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
   }
 
   /**
@@ -320,7 +326,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** Sends what may be sent, and queues what must become durable. */
   #begin(): Ready {
     const ready = this.#raft.ready(this.#pace.count);
-    this.#requireSoundState(ready);
+    if (ready.events.length > 0) {
+      requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
+    }
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
       if (message !== undefined) this.#output.send(outgoing.to, message);
@@ -338,19 +346,6 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
     this.#sendChunks(ready);
     for (const event of ready.events) this.#tell(event);
-  }
-
-  /** Runs before anything is sent or answered: nobody may see an unsound state. */
-  #requireSoundState({ events }: Ready): void {
-    for (const event of events) {
-      if (event.kind === "diverged" && event.node === this.#options.raft.id) {
-        throw new DivergedError(event);
-      }
-      if (event.kind === "disputed" || event.kind === "contradicted") throw new DivergedError(event);
-      if (event.kind === "outdatedProgram") {
-        throw new OutdatedProgramError(this.#store.programName, event.neededVersion);
-      }
-    }
   }
 
   /** Makes the waiting batches durable, and says so. Returns whether there were any. */

@@ -30,6 +30,8 @@ def vectors(path):
             fields.setdefault("levels", [])
         if name == "HelloRequest":
             fields.setdefault("token", "")
+        if name == "StatusResponse":
+            fields = {"machine": "", "machineVersion": "", **fields}
         if drafty.encode(name, envelope, fields) != frame:
             problems.append(f"{name}, {vector['name']}: encoded otherwise")
         if drafty.decode(io.BytesIO(frame)) != (name, envelope, fields):

@@ -201,15 +201,18 @@ for (
       `news that cannot be given ends its subscription only (${problem}, after ${goodCount})`,
       async () => {
         await using fixture = new Fixture();
-        let left = goodCount;
-        const subscribe = () => ({ next: () => left-- > 0 ? ANSWER : next(), end() {} });
+        let [left, gotCount] = [goodCount, 0];
+        const subscribe = () => ({ next: () => left-- > 0 ? Uint8Array.of(1) : next(), end() {} });
         await fixture.start(Object.assign(new Endless(), { subscribe }));
         await fixture.client.submit("1");
         await assertRejects(
-          () => Array.fromAsync(fixture.client.subscribe("")),
+          async () => {
+            for await (const { news } of fixture.client.subscribe("")) gotCount += news.length;
+          },
           Error,
           `"endless" failed to give its news: ${problem}`,
         );
+        assertEquals(gotCount, goodCount);
         assertEquals([...(await fixture.client.submit("1")).result], [2]);
       },
     );

@@ -221,6 +221,14 @@ Deno.test("a third that has the entry is waited for, and is asked about it thoug
   );
 });
 
+Deno.test("a third that has the entry and never shows a hash is given up too", () => {
+  const dispute = new Dispute();
+  assertEquals(
+    dispute.verdict(62 * ELECTION_MAX_MS, (last) => ({ matchIndex: last, applied: 5 })),
+    "disputed",
+  );
+});
+
 Deno.test("the wait for a witness begins anew with each dispute", () => {
   const dispute = new Dispute();
   assertEquals(dispute.verdict(8 * ELECTION_MAX_MS, FULL_DISK), "none");

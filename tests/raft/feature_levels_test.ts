@@ -36,6 +36,16 @@ Deno.test("the level is not raised while a member is silent: it may come back wi
   assertEquals(levelsIn(cluster), [2, 2, 2]);
 });
 
+Deno.test("a leader whose levels have other names than those of its log does not write its own over them", () => {
+  const levels = ["2.0"];
+  const cluster = new TestCluster(1, () => ({ levels }));
+  cluster.wait(3 * ELECTION_MAX_MS);
+  levels.splice(0, 1, "2.0.1", "3.0");
+  cluster.restart(1);
+  cluster.wait(3 * ELECTION_MAX_MS);
+  assertEquals([cluster.leaders, cluster.server(1).view.configuration.levels], [[1], ["2.0"]]);
+});
+
 /** A leader that knows more than the log has, and hears from a follower that knows `level`. */
 function leaderThatHears(level: number) {
   const leader = settledLeaderOf([1, 2], 1, [], { levels: LEVELS });

@@ -37,3 +37,23 @@ Deno.test("a leader with a slow machine makes small batches, and applies one of 
   fixture.acknowledge(28);
   assertEquals(fixture.replica.view().lastApplied, 13);
 });
+
+Deno.test("a leader sends heartbeats while it works through a backlog, though each turn is longer than one", () => {
+  const fixture = new Fixture([1, 2, 3], 100);
+  fixture.leadSettled();
+  for (let sequence = 1; sequence <= 20; sequence++) {
+    fixture.put(`w${sequence}`, sequence);
+    fixture.replica.flush();
+    if (sequence === 4) fixture.msPerCommand = 30;
+    if (sequence > 8) continue;
+    fixture.acknowledge(1 + sequence);
+    fixture.standStill(0);
+  }
+  fixture.isTurnLong = true;
+  fixture.acknowledge(fixture.replica.view().lastLogIndex);
+  fixture.acknowledge(21);
+  fixture.sent.length = 0;
+  for (let turn = 0; turn < 2; turn++) fixture.standStill(0);
+  assertEquals(fixture.replica.view().lastApplied < 21, true, "there is still a backlog");
+  assertEquals(fixture.sent.filter(({ to }) => to === 3).length, 2);
+});

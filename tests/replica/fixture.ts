@@ -26,7 +26,6 @@ export class Fixture {
   isTurnLong = false;
   /** How long the state machine seems to take. */
   msPerCommand = 0;
-  #appliedMs = 0;
   /** Answers are not taken, but kept here. */
   isReaderSlow = false;
   readonly unread: Iterable<ClientResponse>[] = [];
@@ -71,9 +70,9 @@ export class Fixture {
         },
         applied: (_entry, index) => {
           this.did.push(`apply ${index}`);
-          this.#appliedMs += this.msPerCommand;
+          this.nowMs += this.msPerCommand;
         },
-        now: () => this.#appliedMs,
+        now: () => this.nowMs,
         tell: (event) => this.events.push(event),
         isTurnLong: () => this.isTurnLong,
       },
