@@ -12,7 +12,7 @@ import {
 } from "../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
-import { type Replica, shown } from "../replica/mod.ts";
+import { neededVersionOf, type Replica, shown } from "../replica/mod.ts";
 
 /** More entries at once would take long, and nobody would read them. */
 const MAX_ENTRIES = 1_000;
@@ -71,8 +71,7 @@ function contentOf({ kind, data }: Entry, machineName: string): string {
 
 /** With the level, or the entry that raises it would look like the one before. */
 export function textOfMembership({ members, levels = [] }: Membership): string {
-  const needs = levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`;
-  return `members: ${members.map(({ id, role }) => `${id} (${role})`).join(", ")}${needs}`;
+  return `members: ${members.map(({ id, role }) => `${id} (${role})`).join(", ")}${neededVersionOf(levels)}`;
 }
 
 function commandText(data: Uint8Array, machineName: string): string {

@@ -40,5 +40,5 @@ export { withAddresses } from "./configurations.ts";
 export { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
 export type { RaftOptions } from "./options.ts";
 export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
-export { RaftServer } from "./server.ts";
+export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export type { RaftView } from "./view.ts";

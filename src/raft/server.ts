@@ -89,7 +89,7 @@ import type {
 } from "./types.ts";
 
 /** By default so many entries are handed out at once. A server must still hear its leader while it applies a million. */
-const MAX_COMMITTED = 512;
+export const MAX_COMMITTED = 512;
 
 export class RaftServer {
   readonly #state: ServerState;

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { MAX_COMMITTED } from "../raft/mod.ts";
 
 const AIMED_MS = 10;
 /** The count changes by these factors at most. One slow go may have been a pause of the process. */
@@ -18,7 +19,7 @@ export class ApplyPace {
   #count: number;
 
   /** @param maxCount what a quick machine gets */
-  constructor(maxCount = 512) {
+  constructor(maxCount = MAX_COMMITTED) {
     this.#count = this.#maxCount = maxCount;
   }
 

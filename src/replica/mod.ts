@@ -13,6 +13,7 @@ export type { NewsStream } from "./news_stream.ts";
 export type { WaitingRequest } from "./waiting_writes.ts";
 export { type HostFacts, notFromHere, notUnderstood } from "./responses.ts";
 export {
+  neededVersionOf,
   sentenceOfEvent,
   sentenceOfPeerMessage,
   sentenceOfRequest,

@@ -310,25 +310,27 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    */
   #perform(): boolean {
     const first = this.#begin();
-    const readies = [first];
-    const finishedCount = this.#raft.isLeader ? 1 : 0;
-    if (finishedCount > 0) {
+    const isLeader = this.#raft.isLeader;
+    if (isLeader) {
       this.#finish(first);
       this.#output.answered?.();
     }
+    const readies = [first];
     while (this.#write()) readies.push(this.#begin());
-    for (let at = finishedCount; at < readies.length; at++) this.#finish(readies[at] as Ready);
+    for (const ready of readies) if (ready !== first || !isLeader) this.#finish(ready);
+    if (readies.every(({ chunksToStore }) => chunksToStore.length === 0)) {
+      return readies.some(({ committed }) => committed.length > 0);
+    }
     // Last: a snapshot must not overtake entries that were handed out, and are not applied yet.
     for (const { chunksToStore } of readies) for (const chunk of chunksToStore) this.#storeChunk(chunk);
-    return readies.some(({ committed, chunksToStore }) => committed.length + chunksToStore.length > 0);
+    // The leader waits for the answers, however long this turn is.
+    return this.#perform();
   }
 
   /** Sends what may be sent, and queues what must become durable. */
   #begin(): Ready {
     const ready = this.#raft.ready(this.#pace.count);
-    if (ready.events.length > 0) {
-      requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
-    }
+    requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
       if (message !== undefined) this.#output.send(outgoing.to, message);

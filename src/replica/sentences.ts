@@ -281,9 +281,7 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       const why = event.reason === `entry ${index}` ? "" : ` (${event.reason})`;
       return `counts ${nodeList(voters)} as ${
         voters.length === 1 ? "the only voter" : "voters"
-      }${learning}, since entry ${index}${why}${
-        levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`
-      }`;
+      }${learning}, since entry ${index}${why}${neededVersionOf(levels)}`;
     }
     case "removed":
       return `is no member of the cluster any more, since entry ${event.index}`;
@@ -370,4 +368,9 @@ export function shown(bytes: Uint8Array): string {
   } catch {
     return "0x" + [...head].map((byte) => byte.toString(16).padStart(2, "0")).join("") + cut;
   }
+}
+
+/** Ends a sentence about members with the version that their levels need, if any. */
+export function neededVersionOf(levels: readonly string[]): string {
+  return levels.length === 0 ? "" : `; the log needs version ${levels.at(-1)} or later`;
 }

@@ -26,12 +26,11 @@ export class StageMembers {
   }
 
   /** Registers a node and starts it, like an operator that tries until it is done. */
-  add(node: NodeId): void {
+  add(node: NodeId, limitMs?: number): void {
     const machine = this.#world.machine(node);
     const answer = this.#wish(`node ${node} is registered`, (ended) => {
-      // The operator asks any machine, and spares are silent: with one member, that can take many attempts.
       const change = { kind: "register", id: node, address: addressAt(machine.port) } as const;
-      this.#world.operator.change(change, ended, LIMIT_MS);
+      this.#world.operator.change(change, ended, limitMs);
     });
     if (answer.type !== "MembersResponse") {
       throw new Violation("expectation", `node ${node} was not registered`);

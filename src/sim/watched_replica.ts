@@ -46,8 +46,6 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   /** What the onlooker heard last: up to which entry the state is, and since when, by the true time, it is current. */
   #shownUpTo = -1;
   #shownSinceMs = -Infinity;
-  /** Whether the last turn was too long to do all. The next one follows at once, and sends the answers that are left. */
-  #isCutShort = false;
 
   constructor(
     options: ReplicaOptions<Store>,
@@ -81,7 +79,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
 
   /** A turn begins. */
   override advance(nowMs: number, steadyMs?: number, wallMs?: number): void {
-    if (!this.#isCutShort) this.#answers.end(this.#watch.node);
+    this.#answers.end(this.#watch.node);
     super.advance(nowMs, steadyMs, wallMs);
   }
 
@@ -107,8 +105,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     const view = this.view();
     this.#maybeShow(view);
     if (this.isDiskFull) this.#answers.forgive();
-    this.#isCutShort = view.lastApplied < view.commitIndex;
-    if (!this.#isCutShort) this.#answers.end(this.#watch.node);
+    this.#answers.end(this.#watch.node);
     const { node, world: { checker, queue } } = this.#watch;
     checker.afterStep(node, view);
     checker.times.check(node, this.store, queue.nowMs);

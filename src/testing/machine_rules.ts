@@ -226,12 +226,7 @@ function movingAnswers({ make, commands, questions }: Trial): string | undefined
   for (const question of questions) {
     const host = make();
     host.applyAll(commands.slice(0, half));
-    const then = digestOfAll(host.query(question));
-    const walk = host.query(question)[Symbol.iterator]();
-    const first = walk.next();
-    if (first.done === true) continue;
-    host.applyAll(commands.slice(half));
-    if (digestOfAll([first.value, ...restOf(walk)]) === then) continue;
+    if (!changesAnswers(host, question, () => host.applyAll(commands.slice(half)))) continue;
     return `the answers to ${shown(question)} changed when commands were applied during the query`;
   }
 }
@@ -242,25 +237,29 @@ function queryAcrossRestore(trial: Trial): string | undefined {
   const half = commands.length >>> 1;
   const leader = make();
   leader.applyAll(commands);
+  const restored = stateOf(leader, trial);
   for (const question of questions) {
     const host = make();
     host.applyAll(commands.slice(0, half));
-    const then = digestOfAll(host.query(question));
-    const walk = host.query(question)[Symbol.iterator]();
-    const first = walk.next();
-    if (first.done === true) continue;
-    host.applyAll(commands.slice(half, half + (half >>> 1)));
-    host.restore(leader.machine.capture(), commands.length);
-    if (digestOfAll([first.value, ...restOf(walk)]) !== then) {
+    const hasChanged = changesAnswers(host, question, () => {
+      host.applyAll(commands.slice(half, half + (half >>> 1)));
+      host.restore(leader.machine.capture(), commands.length);
+    });
+    if (hasChanged) {
       return `the answers to ${shown(question)} changed when the state was restored during the query`;
     }
-    const difference = differenceOf(
-      stateOf(leader, trial),
-      stateOf(host, trial),
-      "when that query had ended",
-    );
+    const difference = differenceOf(restored, stateOf(host, trial), "when that query had ended");
     if (difference !== undefined) return difference;
   }
+}
+
+/** Whether a query has other answers if `meanwhile` runs after the first of them. */
+function changesAnswers(host: MachineHost, question: Uint8Array, meanwhile: () => void): boolean {
+  const then = digestOfAll(host.query(question));
+  const walk = host.query(question)[Symbol.iterator]();
+  const first = walk.next();
+  meanwhile();
+  return first.done !== true && digestOfAll([first.value, ...restOf(walk)]) !== then;
 }
 
 function changingPreparation(trial: Trial): string | undefined {

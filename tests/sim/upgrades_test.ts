@@ -18,6 +18,9 @@ const NODES = [1, 2, 3];
 const OLD: readonly string[] = [];
 const NEW = ["9.0.0"];
 
+/** How a node ends before it gets another version. */
+type End = "kill" | "stop";
+
 function storeOf(levels: readonly string[]): Store {
   const store = Object.assign(new Store(), { levels });
   if (levels === NEW) teachAppending(store.machine, NEW.length);
@@ -28,9 +31,11 @@ function storeOf(levels: readonly string[]): Store {
 class Upgrading {
   readonly world: World;
   readonly #levels = new Map<NodeId, readonly string[]>();
+  readonly #end: End;
   #sequence = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, end: End) {
+    this.#end = end;
     const hooks = (node: NodeId) => ({ makeStore: () => storeOf(this.#levels.get(node) ?? OLD) });
     const settings = settingsOf(seed, { nodes: 3, spares: 0, clients: 3, faults: {} });
     this.world = new World({ seed, settings, mutant: { name: "", summary: "", origin: "", hooks } });
@@ -41,7 +46,7 @@ class Upgrading {
 
   startWith(node: NodeId, levels: readonly string[]): void {
     const machine = this.world.machine(node);
-    machine.stop();
+    machine[this.#end]();
     assert(this.world.advanceUntil(() => !machine.isUp, 10_000), "the node does not end");
     this.#levels.set(node, levels);
     machine.start();
@@ -83,9 +88,9 @@ class Upgrading {
   }
 }
 
-for (let seed = 1; seed <= 6; seed++) {
-  Deno.test(`nodes are upgraded one by one, and back until the last of them is: seed ${seed}`, () => {
-    const upgrading = new Upgrading(seed);
+for (const [seed, end] of [1, 2, 3, 4, 5, 6].flatMap((seed) => [[seed, "kill"], [seed, "stop"]] as const)) {
+  Deno.test(`nodes are upgraded one by one, and back until the last of them is: seed ${seed}, ${end}`, () => {
+    const upgrading = new Upgrading(seed, end);
     for (const [node, levels] of [[1, NEW], [2, NEW], [1, OLD], [3, NEW], [2, OLD], [1, NEW]] as const) {
       upgrading.startWith(node, levels);
       assertEquals(upgrading.raisedOn, 0);

@@ -51,9 +51,8 @@ export interface Recovery {
  * @returns undefined if an earlier call was stopped before its last step, and this one has only done that step
  * @throws {DraftyError} with the code `foreignDirectory` for another cluster or machine, `directoryInUse` while the
  * node runs, `corruptLog` for damage, `outdatedProgram` if `levels` lacks one that the cluster has reached,
- * `otherLevels` if it has other names, and
- * `badDirectory` if there is no entry to be read. The directory is then as it was. After an error of the disk, call it
- * again.
+ * `otherLevels` if it has other names, and `badDirectory` if there is no entry to be read. The directory is then as it
+ * was. After an error of the disk, call it again.
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
   const { dataDirectory, lostClusterUid } = options;

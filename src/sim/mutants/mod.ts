@@ -13,6 +13,7 @@ import { QUEUE_MUTANTS } from "./queues.ts";
 import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
 import { STATE_MUTANTS } from "./states.ts";
+import { STOP_MUTANTS } from "./stops.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { STORE_MUTANTS } from "./store.ts";
 import { TIME_MUTANTS } from "./time.ts";
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...AGE_MUTANTS,
   ...TIME_MUTANTS,
   ...TURN_MUTANTS,
+  ...STOP_MUTANTS,
   ...CLIENT_MUTANTS,
   ...LEFTOVER_MUTANTS,
 ];

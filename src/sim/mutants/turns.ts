@@ -104,22 +104,6 @@ export const TURN_MUTANTS: readonly Mutant[] = [
     scenario: "burst-of-reads",
   },
   {
-    name: "stops-without-a-successor",
-    summary: "a leader that is told to stop tells nobody to lead, and all wait for an election timeout",
-    origin: "thesis, 3.10",
-    hooks: () => ({ send: (message) => message.type === "TimeoutNowRequest" ? undefined : message }),
-    scenario: "leader-stops",
-  },
-  {
-    name: "stop-means-not-done",
-    summary: "a node that gives up its waiting writes says of all that they were not done",
-    origin: "one answer for all that wait, whether they are in the log or not",
-    hooks: () => ({
-      respond: ([first]) => first?.type === "ErrorResponse" ? [{ ...first, outcome: "notDone" }] : undefined,
-    }),
-    scenario: "stop-with-a-write",
-  },
-  {
     name: "answers-pile-up",
     summary: "a node reads on while its answers wait for a client that reads none",
     origin: "a write whose end nobody waited for",

@@ -9,6 +9,13 @@ import type { Stage } from "../stage.ts";
 
 const STOPS = /goes wrong|differs?\b/;
 
+/** Node 1 leads, and all have the same state. */
+function beginAlike(c: Stage): void {
+  c.elect(1);
+  c.put("x", "1");
+  c.settle();
+}
+
 /** Lets the state of a node go wrong, and writes, so that there are entries after which it differs. */
 function spoil(c: Stage, node: NodeId): void {
   c.store.spoil(node);
@@ -22,9 +29,7 @@ export const STATE_SCENARIOS = [
     source: "decision 0013",
     stresses: STOPS,
   }, (c) => {
-    c.elect(1);
-    c.put("x", "1");
-    c.settle();
+    beginAlike(c);
     const term = c.term(1);
     spoil(c, 3);
     c.until("node 3 stops", () => !c.isUp(3), 2_000);
@@ -40,9 +45,7 @@ export const STATE_SCENARIOS = [
     source: "decision 0013",
     stresses: STOPS,
   }, (c) => {
-    c.elect(1);
-    c.put("x", "1");
-    c.settle();
+    beginAlike(c);
     const verdicts = c.hold((message) => message.type === "AppendEntriesRequest" && message.divergesAt > 0);
     spoil(c, 3);
     c.until("node 1 has found it out", () => verdicts.count > 0, 2_000);
@@ -59,9 +62,7 @@ export const STATE_SCENARIOS = [
     source: "decision 0013",
     stresses: STOPS,
   }, (c) => {
-    c.elect(1);
-    c.put("x", "1");
-    c.settle();
+    beginAlike(c);
     spoil(c, 1);
     c.until("node 1 stops", () => !c.isUp(1), 2_000);
     c.put("x", "5");
@@ -77,7 +78,8 @@ export const STATE_SCENARIOS = [
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
-    c.members.add(2);
+    // The operator asks any machine, and the spare is silent: with one member, that can take many attempts.
+    c.members.add(2, 20_000);
     c.store.spoil(2);
     c.until("a node stops", () => !c.isUp(1) || !c.isUp(2), 2_000);
     c.expect("node 1 runs on", c.isUp(1));
@@ -92,9 +94,7 @@ export const STATE_SCENARIOS = [
     source: "decision 0013",
     stresses: STOPS,
   }, (c) => {
-    c.elect(1);
-    c.put("x", "1");
-    c.settle();
+    beginAlike(c);
     c.crash(3);
     spoil(c, 2);
     c.advance(3_000);
