@@ -111,6 +111,7 @@ export class Node {
     this.#ending = new NodeEnding(options, parts, {
       handOver: (ended) => this.#loop.handle("the end", () => this.#replica.handOver(ended)),
       stopReplica: () => this.#replica.stop(),
+      abortSnapshots: () => this.#replica.abortSnapshots(),
       disconnect: (graceMs, disconnected) => this.#disconnect(graceMs, disconnected),
       closeDirectory: () => this.#directory.close(),
     });

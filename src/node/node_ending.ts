@@ -23,6 +23,8 @@ export interface EndSteps {
   handOver(ended: () => void): void;
   /** Answers the requests that wait. */
   stopReplica(): void;
+  /** Gives up the snapshots that are being taken, sent or received. A replica that has stopped has none. */
+  abortSnapshots(): void;
   /** Stops receiving and sending. Answers that are on their way have `graceMs` to leave. */
   disconnect(graceMs: number, disconnected: () => void): void;
   closeDirectory(): void;
@@ -65,9 +67,7 @@ export class NodeEnding {
 
   /** Stops at once and makes no more promises, because the node no longer knows what its disk holds. */
   fail(error: unknown): void {
-    if (!this.#begin()) return;
-    this.letGo(); // a log that has failed is not sealed
-    this.#steps.disconnect(0, () => this.#parts.ended(endOf(error), error));
+    if (this.#begin()) this.#failWith(error);
   }
 
   /** The same after the present turn, so that the others may hear of it first. */
@@ -109,7 +109,7 @@ export class NodeEnding {
     try {
       this.#steps.stopReplica();
     } catch (error) {
-      return this.#steps.disconnect(0, () => ended(endOf(error), error));
+      return this.#failWith(error);
     }
     this.#steps.disconnect(STOP_GRACE_MS, () => {
       try {
@@ -119,6 +119,16 @@ export class NodeEnding {
       }
       ended(end);
     });
+  }
+
+  #failWith(error: unknown): void {
+    try {
+      this.#steps.abortSnapshots();
+    } catch {
+      // The first error is the one to tell. The next start removes unfinished files.
+    }
+    this.letGo(); // a log that has failed is not sealed
+    this.#steps.disconnect(0, () => this.#parts.ended(endOf(error), error));
   }
 
   /** Returns false if another end has begun already. */

@@ -253,9 +253,15 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#isStopping = true;
     this.#batches.recordCommit(this.#raft.durableCommitIndex);
     this.#requests.stop();
-    this.#snapshots.stop(shuttingDown("notDone"));
+    this.#snapshots.answerAll(shuttingDown("notDone"));
+    this.abortSnapshots();
+  }
+
+  /** Closes their files, and ends the machine's capture. The process may go on, and the machine serve another node. */
+  abortSnapshots(): void {
+    this.#sending.keepFor(undefined);
+    this.#snapshots.abort();
     this.#receiving.abort();
-    this.#sending.keepOnly(new Set());
   }
 
   /**
@@ -388,10 +394,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       const message = this.#sending.messageFor(chunk);
       if (message !== undefined) this.#output.send(chunk.to, message);
     }
-    if (this.#sending.isIdle) return;
-    const { progress } = this.#raft.view();
-    const wanted = [...progress?.values() ?? []].flatMap(({ transfer }) => transfer?.index ?? []);
-    this.#sending.keepOnly(new Set(wanted));
+    if (!this.#sending.isIdle) this.#sending.keepFor(this.#raft.view().progress);
   }
 
   #storeChunk({ from, request }: ChunkToStore): void {

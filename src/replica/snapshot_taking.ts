@@ -88,9 +88,13 @@ export class SnapshotTaking {
 
   /** Gives up the one that is under way. */
   abort(): void {
-    this.#job?.writer.abort();
-    this.#job?.pages.return?.(); // or the store would keep what they show
+    const job = this.#job;
     this.#job = undefined;
+    try {
+      job?.writer.abort();
+    } finally {
+      job?.pages.return?.(); // or the store would keep what they show
+    }
   }
 
   /** The log has begun anew after a snapshot that came from another node. */

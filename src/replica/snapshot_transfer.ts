@@ -6,7 +6,7 @@
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../packraft/mod.ts";
 import { lastAppliedIn } from "../machine/mod.ts";
-import type { ChunkToSend } from "../raft/mod.ts";
+import type { ChunkToSend, RaftView } from "../raft/mod.ts";
 import type {
   DurableStorage,
   RestorableState,
@@ -50,10 +50,11 @@ export class SnapshotSending {
     };
   }
 
-  /** Closes what is not wanted any more. */
-  keepOnly(indexes: ReadonlySet<number>): void {
+  /** Closes what none of these followers wants any more. */
+  keepFor(progress: RaftView["progress"]): void {
+    const wanted = [...progress?.values() ?? []].map(({ transfer }) => transfer?.index);
     for (const [index, reader] of this.#readers) {
-      if (indexes.has(index)) continue;
+      if (wanted.includes(index)) continue;
       reader.close();
       this.#readers.delete(index);
     }

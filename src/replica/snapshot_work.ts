@@ -73,15 +73,21 @@ export class SnapshotWork<Asker> {
       case "taken": {
         const { index, totalBytes } = result.info;
         this.#options.tell({ kind: "snapshotTaken", index, totalBytes });
-        this.#answerAll(this.#responseOf(result.info));
+        this.answerAll(this.#responseOf(result.info));
         return result.info;
       }
     }
   }
 
-  /** Gives up the one that is under way; whoever asked for it is told `response`. */
-  stop(response: ClientResponse): void {
-    this.#answerAll(response);
+  /** Whoever waits for a snapshot is told `response`. */
+  answerAll(response: ClientResponse): void {
+    const askers = this.#askers;
+    this.#askers = [];
+    for (const asker of askers) this.#options.answer(asker, response);
+  }
+
+  /** Gives up the one that is under way. */
+  abort(): void {
     this.#taking.abort();
   }
 
@@ -101,7 +107,7 @@ export class SnapshotWork<Asker> {
   noteInstalled(): void {
     this.#taking.noteInstalled();
     const { snapshot } = this.#options.storage;
-    if (snapshot !== undefined) this.#answerAll(this.#responseOf(snapshot));
+    if (snapshot !== undefined) this.answerAll(this.#responseOf(snapshot));
   }
 
   #begin(nowMs: number): void {
@@ -114,16 +120,10 @@ export class SnapshotWork<Asker> {
 
   #fail(reason: string): void {
     this.#options.tell({ kind: "snapshotFailed", reason });
-    this.#answerAll(snapshotFailed(reason));
+    this.answerAll(snapshotFailed(reason));
   }
 
   #responseOf({ index, totalBytes }: SnapshotInfo): ClientResponse {
     return { type: "SnapshotResponse", node: this.#options.node, index, totalBytes };
-  }
-
-  #answerAll(response: ClientResponse): void {
-    const askers = this.#askers;
-    this.#askers = [];
-    for (const asker of askers) this.#options.answer(asker, response);
   }
 }

@@ -7,7 +7,7 @@ import { startNode } from "../../src/platform/deno/mod.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { MachineError, type StateMachine } from "../../src/machine/mod.ts";
 import { run } from "../cli/capture.ts";
-import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
+import { HOST, testOnLoopback, until } from "./loopback.ts";
 
 const ANSWER = new Uint8Array(64 * 1024);
 
@@ -132,7 +132,8 @@ for (const source of ["log", "snapshot"]) {
       await using fixture = new Fixture();
       const levelled = () => Object.assign(new Endless(), { levelOf: () => 1 });
       const first = await fixture.start(levelled(), ["1.0"]);
-      while ((await fixture.client.explain()).configuration.levels === undefined) await pause(20);
+      const isRaised = async () => (await fixture.client.explain()).configuration.levels !== undefined;
+      await until(isRaised, "the level to be raised");
       await fixture.client.submit("1");
       const { out } = await run("client", "--server", fixture.server, "status");
       assertMatch(out, / machine\n.* endless 1\.0\n.*\nits log needs endless 1\.0 or later\n$/s);
@@ -178,6 +179,61 @@ testOnLoopback(
     assertEquals([...(await fixture.client.submit("1")).result], [3]);
   },
 );
+
+testOnLoopback(
+  "a node that fails leaves nothing open in its machine, which may serve the next one",
+  async () => {
+    await using fixture = new Fixture();
+    const open = new Set<string>();
+    const machine = Object.assign(new Endless(), {
+      *capture() {
+        try {
+          for (open.add("capture");;) yield Uint8Array.of(0);
+        } finally {
+          open.delete("capture");
+        }
+      },
+      subscribe() {
+        open.add("subscription");
+        return { next: () => undefined, end: () => void open.delete("subscription") };
+      },
+    });
+    const node = await fixture.start(machine as StateMachine);
+    const { client } = fixture;
+    await client.submit("1");
+    await client.subscribe("")[Symbol.asyncIterator]().next();
+    const snapshot = client.snapshot();
+    await until(() => open.size === 2, "the capture to begin", 20_000);
+    const settled = Promise.allSettled([snapshot, client.submit("")]);
+    assertEquals((await node.ended).error?.code, "brokenMachine");
+    assertEquals([...open], []);
+    assertEquals(
+      [...Deno.readDirSync(fixture.dataDirectory)].filter(({ name }) => name.endsWith(".tmp")),
+      [],
+    );
+    client.close();
+    await settled;
+  },
+);
+
+testOnLoopback("a node that fails while it stops releases its directory", async () => {
+  await using fixture = new Fixture();
+  let isOpen = false;
+  const machine = Object.assign(new Endless(), {
+    capture: () => ({
+      [Symbol.iterator]: () => ({ next: () => (isOpen = true, { value: Uint8Array.of(0) }), return: fail }),
+    }),
+  });
+  const node = await fixture.start(machine);
+  await fixture.client.submit("1");
+  const snapshot = fixture.client.snapshot().catch(() => {});
+  await until(() => isOpen, "the capture to begin");
+  await node.stop();
+  assertEquals((await node.ended).error?.code, "brokenMachine");
+  await fixture.start(new Endless());
+  assertEquals([...(await fixture.client.submit("1")).result], [2]);
+  await snapshot;
+});
 
 function fail(): never {
   throw new Error("oh");
