@@ -118,7 +118,7 @@ function nodeLines(node: NodePicture, stem: string, part: Part, screen: PictureS
   const shownLag = painted(isWide ? ` ${lag}` : lag, report.lagEntries === 0 ? undefined : "bad", screen);
   const facts = [
     ...(isWide ? [`${host}:${clientPort}`] : []),
-    counted(report.keyCount, "key"),
+    ...(report.keyCount === null ? [] : [counted(report.keyCount, "key")]),
     sizeOf(report.dataBytes),
     ...(report.isDiskFull
       ? ["disk full"]

@@ -109,11 +109,15 @@ function statusFrom(
     machineVersion: host?.machineVersion ?? null,
     needsVersion: report.configuration.levels?.at(-1) ?? null,
     uptimeMs: host?.uptimeMs ?? null,
-    // Another machine need not count anything. "0 keys" would say that its state is empty.
-    keys: host === undefined || (host.machine !== undefined && host.keyCount === 0) ? null : host.keyCount,
+    keys: host === undefined ? null : keyCountOf(host),
     bytes: host?.dataBytes ?? null,
     freeBytes: host === undefined || (host.freeBytes === 0 && !isDiskFull) ? null : host.freeBytes,
   };
+}
+
+/** Another machine need not count anything. "0 keys" would say that its state is empty. */
+export function keyCountOf({ machine, keyCount }: ClientResponseOf<"StatusResponse">): number | null {
+  return machine !== undefined && keyCount === 0 ? null : keyCount;
 }
 
 function membership(

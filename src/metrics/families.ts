@@ -97,6 +97,7 @@ function familiesOfNode({ clusterId, hostFacts, replica }: NodeInside, report: R
   const { version, uptimeMs, freeBytes } = hostFacts();
   const { clusterUid } = replica.view().committedConfiguration;
   const info = { node: report.node, version, cluster: clusterId, cluster_uid: clusterUid };
+  const { itemCount } = replica.store.machine;
   return [
     {
       ...gauge("drafty_info", "Always 1; the labels say which node of which cluster this is.", 1),
@@ -117,7 +118,7 @@ function familiesOfNode({ clusterId, hostFacts, replica }: NodeInside, report: R
       "How long ago a follower heard from its leader.",
       report.leaderSilentMs / 1_000,
     ),
-    gauge("drafty_keys", "Keys in the store.", replica.store.machine.itemCount ?? 0),
+    ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Keys in the store.", itemCount)]),
     gauge("drafty_data_bytes", "Size of all keys and values.", replica.store.approximateBytes),
     gauge("drafty_disk_free_bytes", "Free space on the disk of the data directory.", freeBytes),
     gauge("drafty_disk_full", "1 while nothing can be written for want of room.", report.isDiskFull ? 1 : 0),

@@ -8,6 +8,7 @@ import type { ClusterAdviser } from "../explanation/advice.ts";
 import { ClusterView, isLong, isSilent } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
+import { keyCountOf } from "../explanation/node_status.ts";
 import { reasonText } from "../explanation/phrases.ts";
 import { type Silence, SILENCES } from "../explanation/silence.ts";
 import type { NodeAnswer } from "./asked_node.ts";
@@ -129,7 +130,7 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
     },
     lagEntries,
     ageMs: sight.isAgeKnown ? sight.ageMs : null,
-    keyCount: host.keyCount,
+    keyCount: keyCountOf(host),
     dataBytes: host.dataBytes,
     freeBytes: host.freeBytes === 0 && !isDiskFull ? null : host.freeBytes,
     isDiskFull,

@@ -64,7 +64,8 @@ export interface NodeDetails {
   readonly lagEntries: number;
   /** How old its state may be; null if nobody can tell. */
   readonly ageMs: number | null;
-  readonly keyCount: number;
+  /** Null for a state machine that counts nothing. */
+  readonly keyCount: number | null;
   readonly dataBytes: number;
   /** The room on its disk; null if unknown. */
   readonly freeBytes: number | null;

@@ -1,9 +1,10 @@
 /** The figures of a real node, as those read them who watch it. */
 import { assert, assertEquals } from "@std/assert";
 import parsePrometheusTextFormat from "parse-prometheus-text-format";
+import { Counter } from "../../examples/counter/counter.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { testOnLoopback } from "../node/loopback.ts";
-import { HttpNode } from "./http_node.ts";
+import { HttpCluster, HttpNode } from "./http_node.ts";
 
 interface Parsed {
   readonly name: string;
@@ -62,4 +63,11 @@ testOnLoopback("the dashboard and the alerts ask for figures that there are", as
     assert(names.length > 5, file);
     assertEquals(names.filter((name) => !known.has(name)), [], file);
   }
+});
+
+testOnLoopback("a state machine that counts nothing has no figure for keys", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1, { machine: new Counter() });
+  const { text } = await cluster.get(1, "/metrics");
+  assertEquals(text.match(/^drafty_(keys|data_bytes) .*/gm), ["drafty_data_bytes 8"]);
 });

@@ -92,3 +92,12 @@ Deno.test("what happened is one list, with the newest first and what all nodes s
     "Node 2 stands for election in term 2.",
   ]);
 });
+
+Deno.test("an empty store has 0 keys, and a state machine that counts nothing has no count", () => {
+  const { host, ...rest } = answer(leader());
+  const countOf = (fields: Partial<typeof host>) =>
+    picture([{ ...rest, host: { ...host, ...fields } }]).nodes[0]?.report?.keyCount;
+  assertEquals(countOf({ keyCount: 0 }), 0);
+  assertEquals(countOf({ keyCount: 0, machine: "counter" }), null);
+  assertEquals(countOf({ keyCount: 7, machine: "queue" }), 7);
+});

@@ -55,7 +55,7 @@ function row(node, part, leader) {
       "p",
       { class: "facts" },
       [
-        `${count(report.keyCount)} keys`,
+        report.keyCount === null ? "" : `${count(report.keyCount)} keys`,
         size(report.dataBytes),
         report.freeBytes === null ? "" : report.isDiskFull ? "disk full" : `${size(report.freeBytes)} free`,
         `up ${duration(report.uptimeMs)}`,
