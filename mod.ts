@@ -13,7 +13,7 @@
  *
  * @module
  */
-import type { NodeOptions, RunningNode } from "./node.ts";
+import type { RunningNode, ServingOptions } from "./node.ts";
 
 export * from "./src/client/mod.ts";
 export * from "./src/config/mod.ts";
@@ -26,9 +26,9 @@ export type * from "./node.ts";
  * programs that are only clients start without it.
  *
  * @throws {DraftyError} with a code and a one-line message: configuration, data directory, identity, corruption, a port
- * that is in use
+ * that is in use, a cluster that refuses the client of `join`
  */
-export async function startNode(options: NodeOptions): Promise<RunningNode> {
+export async function startNode(options: ServingOptions): Promise<RunningNode> {
   const { startNode } = await import("./node.ts");
   return await startNode(options);
 }

@@ -15,15 +15,17 @@ export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/mod.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/explanation/advice.ts";
-export { type ServingOptions, startNode } from "./src/gateways/mod.ts";
+export { type JoiningClient, type ServingOptions, startNode } from "./src/gateways/mod.ts";
 export type { CommandPlace, EntryPlace, LoggedTime, StateMachine, Subscription } from "./src/machine/mod.ts";
 export type {
   ElsewhereNotice,
   LocalConnection,
   Log,
   NodeEnd,
+  NodeNotice,
   NodeOptions,
   RunningNode,
+  UnregisteredNotice,
 } from "./src/node/mod.ts";
 export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/platform/deno/mod.ts";
 export type { Configuration, Member, MemberAddress, Membership } from "./src/raft/mod.ts";

@@ -189,6 +189,8 @@ export type ExplainResponse = {
   readonly votes: readonly VoteReport[];
   /** Problems of this node that need attention, in words that follow "node 1: ". */
   readonly warnings?: readonly string[];
+  /** The name of its state machine; absent for the key-value store. */
+  readonly machine?: string;
 };
 
 /** The node belongs to the cluster that was meant, which is this one. */
@@ -364,8 +366,10 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         transferTo: varint,
         votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
         warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
+        machine: text({ max: MAX_MACHINE_NAME_BYTES }),
       }),
       "warnings",
+      "machine",
     ),
   },
   HelloResponse: {

@@ -7,9 +7,9 @@
 import type { DraftyError } from "../../packraft/drafty_error.ts";
 import type { NotNowError, RefusedError, RequestError, UnauthenticatedError } from "../client/errors.ts";
 import type { ConfigError } from "../config/errors.ts";
-import type { ClusterNotice } from "../explanation/advice.ts";
+import { type ClusterNotice, plainAdviceOf } from "../explanation/advice.ts";
 import { forCount, nodeList } from "../explanation/phrases.ts";
-import type { ElsewhereNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
+import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
 import type {
@@ -108,16 +108,25 @@ function hintOfRefusal(reason: string): string | undefined {
   }
 }
 
-/** The advice for a node that listens at another address than the one where the others look for it. */
-export function adviceOf({ node, listensAt, instead }: ElsewhereNotice): string {
-  return `tell the others (drafty client move ${node} ${listensAt}), or start it with --listen ${instead}`;
+/** The advice in the log of a node. */
+export function adviceOf(notice: NodeNotice): string {
+  switch (notice.code) {
+    case "foundElsewhere":
+      return `tell the others (drafty client move ${notice.node} ${notice.listensAt}), ` +
+        `or start it with --listen ${notice.instead}`;
+    case "notRegistered":
+      return `drafty client --server ${notice.registerAt} register ${notice.node} HOST:PEER:CLIENT`;
+  }
 }
 
 /** The advice in the explanation of a cluster: in `drafty explain`, in the picture and on the page of a node. */
 export function clusterAdviceOf(notice: ClusterNotice): string {
   switch (notice.code) {
     case "learnerNotBegun":
-      return `start it with drafty --node ${notice.node} --join ${notice.joinAt}`;
+      // This program runs only the key-value store.
+      return notice.machine === undefined
+        ? `start it with drafty --node ${notice.node} --join ${notice.joinAt}`
+        : plainAdviceOf(notice);
     case "notMember":
       return `drafty client register ${notice.node} HOST:PEER:CLIENT makes it one`;
     case "membersMoved":

@@ -7,6 +7,7 @@ import { type ClusterMembers, type MemberAddress, nameOf } from "../client/mod.t
 import { requireAnswer } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
+import { clusterAdviceOf } from "./hints.ts";
 import { jsonLine, snakeCase } from "./json.ts";
 import { sizeOf } from "./render.ts";
 import { table } from "./table.ts";
@@ -44,10 +45,12 @@ export async function register(context: ActionContext, words: readonly string[])
   tellMembers(context, after);
   const leader = after.members.find((member) => member.id === after.leader);
   if (!isJson && leader !== undefined) {
-    const where = nameOf({ host: leader.host, port: leader.clientPort });
+    const joinAt = nameOf({ host: leader.host, port: leader.clientPort });
+    // The node is registered: that must not look as if it had failed, only because this question does.
+    const machine = await client.status().then(({ machine }) => machine, () => undefined);
+    const advice = clusterAdviceOf({ code: "learnerNotBegun", node: id, joinAt, machine });
     io.err(
-      `node ${id} is a learner now. If it does not run yet: drafty --node ${id} --join ${where}. ` +
-        "It becomes a voter when it has caught up\n",
+      `node ${id} is a learner now. If it does not run yet, ${advice}. It becomes a voter when it has caught up\n`,
     );
   }
   return EXIT_CODES.done;

@@ -3,12 +3,11 @@
  *
  * @module
  */
-import type { Configuration } from "../../packraft/mod.ts";
-import type { ServerAddress } from "../client/mod.ts";
+import { ClientClosedError, DraftyClient, type ServerAddress } from "../client/mod.ts";
 import { loadClusterConfig } from "../config/mod.ts";
 import { type ServingOptions, startNode } from "../gateways/mod.ts";
-import { hasPast, type NodeEnd, type RunningNode } from "../node/mod.ts";
-import { DenoFileSystem, type LineLog } from "../platform/deno/mod.ts";
+import type { NodeEnd, RunningNode } from "../node/mod.ts";
+import type { LineLog } from "../platform/deno/mod.ts";
 import { VERSION } from "../version.ts";
 import type { Arguments } from "./arguments.ts";
 import { AttachedConsole, LogBesideConsole } from "./attached_console.ts";
@@ -19,7 +18,6 @@ import { type Credentials, credentialsOf } from "./credentials.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "./errors.ts";
 import { adviceOf, clusterAdviceOf } from "./hints.ts";
 import { giveUpPermissions } from "./node_permissions.ts";
-import { membersToJoin } from "./joining.ts";
 import { nodeLogOf, Verbosity } from "./node_log.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 import { isInForeground } from "./terminal.ts";
@@ -76,24 +74,11 @@ async function runToItsEnd(
 ): Promise<NodeEnd> {
   const log = beside.say;
   const { node, config, dataDirectory } = options;
-  let members: Configuration | undefined;
-  if (join !== undefined) {
-    const joining = {
-      node,
-      cluster: clusterMeantBy(config),
-      server: join,
-      credentials: { ...credentials, platform: nodePlatform(config.tls, config.clusterId, node) },
-      hasPast: hasPast(new DenoFileSystem(), dataDirectory),
-      log,
-    };
-    const answer = await Promise.race([membersToJoin(joining), signals.asked]);
-    if (typeof answer === "string") return { reason: `${answer} while it waited to join` };
-    members = answer;
-  }
   // A service has no terminal. People can still reach its console through the client port.
   const isOnTerminal = hasConsole && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
   giveUpPermissions({ hasConsole: isOnTerminal });
-  const running = await startNode({ ...options, ...(members === undefined ? {} : { members }), log });
+  const running = await startUnlessStopped({ ...options, log }, join, credentials, signals);
+  if (running === undefined) return { reason: `${await signals.asked} while it waited to join` };
   using _verbosity = new Verbosity(lines, (isWanted) => running.logMessages(isWanted));
   let signal: StopSignal | undefined;
   const stop = () => {
@@ -117,6 +102,31 @@ async function runToItsEnd(
   const end = await running.ended;
   await attached?.close();
   return end.error === undefined ? { reason: signal ?? end.reason } : end;
+}
+
+/** Undefined if a signal came while the node waited to join. */
+async function startUnlessStopped(
+  options: ServingOptions,
+  server: ServerAddress | undefined,
+  credentials: Credentials,
+  signals: StopSignals,
+): Promise<RunningNode | undefined> {
+  if (server === undefined) return await startNode(options);
+  const { node, config } = options;
+  const platform = nodePlatform(config.tls, config.clusterId, node);
+  using join = new DraftyClient({
+    ...credentials,
+    platform,
+    servers: [server],
+    cluster: clusterMeantBy(config),
+  });
+  void signals.asked.then(() => join.close());
+  try {
+    return await startNode({ ...options, join });
+  } catch (error) {
+    if (error instanceof ClientClosedError) return undefined;
+    throw error;
+  }
 }
 
 /** Opens the console on this terminal. If it ends, the node goes on, unless the person wants to stop the node. */

@@ -8,8 +8,16 @@ import { forCount, nodeList } from "./phrases.ts";
 
 /** Something in a cluster that people can act on. */
 export type ClusterNotice =
-  /** A learner was registered, and has never run. It can join at `joinAt`, which is HOST:CLIENT. */
-  | { readonly code: "learnerNotBegun"; readonly node: number; readonly joinAt: string }
+  /**
+   * A learner was registered, and has never run. It can join at `joinAt`, which is HOST:CLIENT. `machine` is the state
+   * machine that it needs; undefined for the key-value store.
+   */
+  | {
+    readonly code: "learnerNotBegun";
+    readonly node: number;
+    readonly joinAt: string;
+    readonly machine: string | undefined;
+  }
   /** A node runs, but is no member. */
   | { readonly code: "notMember"; readonly node: number }
   /** Members answer at other addresses than those where the others look for them, and nobody leads. */
@@ -25,7 +33,10 @@ export type ClusterAdviser = (notice: ClusterNotice) => string | undefined;
 export function plainAdviceOf(notice: ClusterNotice): string {
   switch (notice.code) {
     case "learnerNotBegun":
-      return `start it, and let it join at ${notice.joinAt}`;
+      return `start it${
+        notice.machine === undefined ? "" : ` with the state machine "${notice.machine}"`
+      }, ` +
+        `and let it join at ${notice.joinAt}`;
     case "notMember":
       return "register it to make it one";
     case "membersMoved":

@@ -52,6 +52,7 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
       code: "learnerNotBegun",
       node: id,
       joinAt: clientAddressOf(view, leader.node),
+      machine: leader.machine,
     });
     // It may have been started, and have ended because it is too old.
     const version = leader.configuration.levels?.at(-1);

@@ -3,4 +3,5 @@
  *
  * @module
  */
+export type { JoiningClient } from "./joining.ts";
 export { type ServingOptions, startNode } from "./serving.ts";

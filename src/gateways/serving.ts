@@ -21,6 +21,7 @@ import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
 import { clusterStatuses } from "../explanation/node_status.ts";
 import type { AccessPolicy } from "../access/mod.ts";
 import { Callers } from "./callers.ts";
+import { type JoiningClient, membersToJoin } from "./joining.ts";
 import { ClusterStore } from "./kv_connect/cluster_store.ts";
 import {
   AccessGuard,
@@ -45,20 +46,26 @@ type MemberAddress = RunningNode["address"];
 export interface ServingOptions extends NodeOptions {
   /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
   readonly adviseOnCluster?: ClusterAdviser;
+  /**
+   * A `DraftyClient` of the running cluster that this node joins. The start waits until the node is registered there; close the
+   * client to give up. Give it at every start: a node with data does not wait for a cluster that does not answer.
+   */
+  readonly join?: JoiningClient | undefined;
 }
 
 /**
  * Starts a node on this machine: recovers its log, then listens.
  *
  * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
- * corruption, and for a port that is in use
+ * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
  */
 export async function startNode(options: ServingOptions): Promise<RunningNode> {
   const log = options.log ?? lineLog();
   const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
+  const members = options.join && await membersToJoin(options.join, options, tell);
   const { access, stop } = await followedAccess(options.config, tell);
   try {
-    const node = await startWithDoors({ ...options, log, access }, tell);
+    const node = await startWithDoors({ ...options, ...(members && { members }), log, access }, tell);
     void node.ended.then(stop);
     return node;
   } catch (error) {

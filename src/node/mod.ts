@@ -13,8 +13,10 @@ export type {
   ElsewhereNotice,
   NodeCertificate,
   NodeEnd,
+  NodeNotice,
   NodeOptions,
   RunningNode,
+  UnregisteredNotice,
 } from "./node_options.ts";
 export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../console/mod.ts";
 export { TroubleLog } from "./trouble_log.ts";

@@ -48,7 +48,7 @@ export interface NodeOptions {
   /**
    * Returns the advice for a notice, in the words of the program that runs the node. The log shows it after the notice.
    */
-  readonly advise?: (notice: ElsewhereNotice) => string;
+  readonly advise?: (notice: NodeNotice) => string;
 }
 
 /** The options of a node without gateways. */
@@ -63,6 +63,19 @@ export interface NodeEnd {
   readonly reason: string;
   /** The error that ended the node; undefined if it was told to stop. */
   readonly error?: DraftyError;
+}
+
+/** Something about a node that people can act on. */
+export type NodeNotice = ElsewhereNotice | UnregisteredNotice;
+
+/** A notice: the node wants to join a cluster, and is no member of it yet. */
+export interface UnregisteredNotice {
+  /** The kind of notice. */
+  readonly code: "notRegistered";
+  /** The id of the node. */
+  readonly node: number;
+  /** Where the leader takes requests, as HOST:CLIENT. */
+  readonly registerAt: string;
 }
 
 /** A notice: the others look for this node at another address than it listens at. */

@@ -6,6 +6,7 @@
 import {
   type ClientResponseOf,
   type FollowerReport,
+  KEY_VALUE_NAME,
   MAX_REASON_BYTES,
   type Member,
   type VoteReport,
@@ -18,6 +19,7 @@ import { startOf } from "./short_text.ts";
 
 /** What the server itself does not know. */
 export interface Circumstances {
+  readonly machine: string;
   readonly roleReason: string;
   readonly roleSinceMs: number;
   readonly isDiskFull: boolean;
@@ -32,7 +34,8 @@ export function explanationOf(
   circumstances: Circumstances,
 ): ClientResponseOf<"ExplainResponse"> {
   const { nowMs, part, configuration, committedConfiguration } = view;
-  const { roleReason, roleSinceMs, isDiskFull, warnings, oldestWrite, waitingWrites } = circumstances;
+  const { machine, roleReason, roleSinceMs, isDiskFull, warnings, oldestWrite, waitingWrites } =
+    circumstances;
   const sinceMs = (atMs: number) => Math.max(0, Math.round(nowMs - atMs));
   return {
     type: "ExplainResponse",
@@ -58,6 +61,7 @@ export function explanationOf(
     transferTo: part.name === "leader" ? part.transfer?.to ?? 0 : 0,
     votes: votesOf(view),
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(cut) }),
+    ...(machine === KEY_VALUE_NAME ? {} : { machine }),
   };
 }
 

@@ -117,6 +117,7 @@ export class Requests<Asker> {
   explanation(): ClientResponseOf<"ExplainResponse"> {
     const view = this.#raft.view();
     return explanationOf(view, {
+      machine: this.#options.store.machineName,
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       isDiskFull: this.#options.isDiskFull(),

@@ -1,69 +1,134 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { ClientClosedError, DraftyClient } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
+import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { startNode } from "../../src/platform/deno/mod.ts";
-import { HOST, pause, testOnLoopback } from "./loopback.ts";
+import { run } from "../cli/capture.ts";
+import { HOST, testOnLoopback, until } from "./loopback.ts";
 
 const decoder = new TextDecoder();
+
+/** The counter on node 1, a client of it, and room for a node 2. */
+class Fixture implements AsyncDisposable {
+  readonly #ports = freePorts(HOST, 4);
+  readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
+  readonly #running: RunningNode[] = [];
+  readonly server = { host: HOST, port: this.#ports[1] ?? 0 };
+  readonly newAddress = { host: HOST, peerPort: this.#ports[2] ?? 0, clientPort: this.#ports[3] ?? 0 };
+  readonly client = new DraftyClient({ servers: [this.server], timeoutMs: 20_000 });
+
+  async start(name: string, options: Partial<ServingOptions>): Promise<RunningNode> {
+    const [peerPort, port] = this.#ports;
+    const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
+    const config = parseClusterConfig(toml, "the test");
+    const dataDirectory = `${this.#directory}/${name}`;
+    const node = await startNode({ config, node: 2, dataDirectory, log() {}, ...options });
+    this.#running.push(node);
+    return node;
+  }
+
+  startFirst(): Promise<RunningNode> {
+    return this.start("first", { node: 1, machine: new Counter() });
+  }
+
+  async roleOfNew(): Promise<string | undefined> {
+    return (await this.client.members()).members.find(({ id }) => id === 2)?.role;
+  }
+
+  untilNewVotes(): Promise<void> {
+    return until(async () => await this.roleOfNew() === "voter", "node 2 to get its vote");
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.client.close();
+    await Promise.all(this.#running.map((node) => node.stop()));
+    Deno.removeSync(this.#directory, { recursive: true });
+  }
+}
 
 testOnLoopback(
   "a new member with another state machine, or a faulty one, ends, harms nobody, and joins with the right one",
   async () => {
-    const [peerPort, port = 0, newPeerPort = 0, newPort = 0] = freePorts(HOST, 4);
-    const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
-    const config = parseClusterConfig(toml, "the test");
-    const directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
-    const running: RunningNode[] = [];
-    async function start(name: string, options: Partial<NodeOptions>): Promise<RunningNode> {
-      const node = await startNode({
-        config,
-        node: 2,
-        dataDirectory: `${directory}/${name}`,
-        log() {},
-        ...options,
-      });
-      running.push(node);
-      return node;
-    }
-    try {
-      await start("first", { node: 1, machine: new Counter() });
-      using client = new DraftyClient({ servers: [{ host: HOST, port }], timeoutMs: 20_000 });
-      await client.submit("5");
-      await client.register(2, { host: HOST, peerPort: newPeerPort, clientPort: newPort });
-      const members = await client.members();
-      const roleOfNew = async () => (await client.members()).members.find(({ id }) => id === 2)?.role;
+    await using fixture = new Fixture();
+    const { client } = fixture;
+    await fixture.startFirst();
+    await client.submit("5");
+    await client.register(2, fixture.newAddress);
+    const members = await client.members();
 
-      const { error, reason } = await (await start("wrong", { members })).ended;
-      assertEquals([error?.code, await roleOfNew()], ["foreignCluster", "learner"]);
-      assertMatch(
-        reason,
-        /^node 2 runs the state machine "key-value", and most voters "counter"; .* holds no entry, so move it/,
-      );
+    const { error, reason } = await (await fixture.start("wrong", { members })).ended;
+    assertEquals([error?.code, await fixture.roleOfNew()], ["foreignCluster", "learner"]);
+    assertMatch(
+      reason,
+      /^node 2 runs the state machine "key-value", and most voters "counter"; .* holds no entry, so move it/,
+    );
 
-      const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
-      const end = await (await start("right", { members, machine: faulty })).ended;
-      assertEquals([end.error?.code, await roleOfNew()], ["diverged", "learner"]);
-      const warnings = async () => (await client.explain()).warnings ?? [];
-      assertMatch(
-        `${await warnings()}`,
-        /^it has told node 2 to stop: that state differs .* since entry \d+$/,
-      );
+    const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
+    const end = await (await fixture.start("right", { members, machine: faulty })).ended;
+    assertEquals([end.error?.code, await fixture.roleOfNew()], ["diverged", "learner"]);
+    const warnings = async () => (await client.explain()).warnings ?? [];
+    assertMatch(
+      `${await warnings()}`,
+      /^it has told node 2 to stop: that state differs .* since entry \d+$/,
+    );
 
-      const machine = new Counter();
-      await start("right", { members, machine });
-      while (await roleOfNew() !== "voter") await pause(20);
-      assertEquals(decoder.decode((await client.submit("2")).result), "7");
-      while (decoder.decode(machine.query()[0]) !== "7") await pause(20);
-      while ((await warnings()).length > 0) await pause(20);
-    } finally {
-      await Promise.all(running.map((node) => node.stop()));
-      Deno.removeSync(directory, { recursive: true });
-    }
+    const machine = new Counter();
+    await fixture.start("right", { members, machine });
+    await fixture.untilNewVotes();
+    assertEquals(decoder.decode((await client.submit("2")).result), "7");
+    await until(() => decoder.decode(machine.query()[0]) === "7", "node 2 to count");
+    await until(async () => (await warnings()).length === 0, "the warning to end");
+  },
+);
+
+testOnLoopback(
+  "a node that joins waits until it is registered, but not for a leader that needs its vote",
+  async () => {
+    await using fixture = new Fixture();
+    const { client: join } = fixture;
+    const first = await fixture.startFirst();
+    await join.submit("5");
+    const lines: string[] = [];
+    const starting = fixture.start("new", {
+      join,
+      machine: new Counter(),
+      log: (line) => void lines.push(line),
+    });
+    const waits = "node 2 is not a member yet (the members are 1); it waits until it is registered";
+    await until(() => lines.includes(waits), "node 2 to wait");
+    await join.register(2, fixture.newAddress);
+    const second = await starting;
+    await fixture.untilNewVotes();
+
+    await Promise.all([first.stop(), second.stop()]);
+    await fixture.startFirst();
+    await fixture.start("new", { join, machine: new Counter() });
+    assertEquals(decoder.decode((await join.submit("2")).result), "7");
+  },
+);
+
+testOnLoopback("a node gives up joining when its client is closed", async () => {
+  await using fixture = new Fixture();
+  const join = new DraftyClient({ servers: [fixture.server] });
+  const starting = fixture.start("new", { join });
+  join.close();
+  await assertRejects(() => starting, ClientClosedError);
+});
+
+testOnLoopback(
+  "nobody is told to start drafty itself as a member of a cluster with another machine",
+  async () => {
+    await using fixture = new Fixture();
+    await fixture.startFirst();
+    const server = `${HOST}:${fixture.server.port}`;
+    const address = Object.values(fixture.newAddress).join(":");
+    const advice = `start it with the state machine "counter", and let it join at ${server}`;
+    assertStringIncludes((await run("client", "--server", server, "register", "2", address)).err, advice);
+    assertStringIncludes((await run("explain", "--server", server)).out, advice);
   },
 );
 

@@ -8,6 +8,7 @@ import { acknowledgement, appendRequest, configurationOf } from "./options.ts";
 
 const VOTERS = [1, 2, 3];
 const CIRCUMSTANCES = {
+  machine: "key-value",
   roleSinceMs: 0,
   isDiskFull: false,
   warnings: [],

@@ -1,0 +1,93 @@
+/**
+ * Finds out who the members are, for a node that joins a running cluster. The node needs this before it starts, and
+ * must be a member itself.
+ *
+ * @module
+ */
+import type { Configuration } from "../../packraft/mod.ts";
+import { ClientError, nameOf } from "../client/mod.ts";
+import { hasPast, type Log, type NodeOptions, TroubleLog } from "../node/mod.ts";
+import { DenoFileSystem } from "../platform/deno/mod.ts";
+
+const ATTEMPT = { timeoutMs: 2_000 };
+const PAUSE_MS = 500;
+/** How often a waiting node repeats its message. */
+const REMINDER_MS = 30_000;
+/** To ask again does not help with these: a person has to fix something, or wants no more waiting. */
+const LASTING_ERRORS: readonly ClientError["code"][] = [
+  "otherCluster",
+  "unauthenticated",
+  "notPermitted",
+  "clientClosed",
+];
+
+/** What a node needs of a `DraftyClient` to join a cluster. */
+export interface JoiningClient {
+  /** The members as the leader knows them. */
+  members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
+  /** The members as any node knows them. */
+  explain(options: { readonly timeoutMs: number }): Promise<{ readonly configuration: Configuration }>;
+}
+
+/**
+ * Asks until the cluster says that `node` is a member, however long that takes: the other node may be down or without a
+ * leader, or its name may be unknown for now. The node logs what it waits for, and repeats that now and then.
+ *
+ * In two cases the node does not wait for a leader, because the others may need it to elect one. A node with data
+ * starts with what it knows (undefined). And a node of a new cluster starts if the node that is asked already has it as
+ * a voter.
+ *
+ * @throws {ClientError} for another cluster, for a token that is not known, and when the client is closed
+ */
+export async function membersToJoin(
+  client: JoiningClient,
+  options: NodeOptions,
+  tell: Log,
+): Promise<Configuration | undefined> {
+  const { node, dataDirectory } = options;
+  const knowsMembers = hasPast(new DenoFileSystem(), dataDirectory);
+  const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
+  for (;;) {
+    const members = await client.members(ATTEMPT).catch(passingProblemOf);
+    if (typeof members !== "string") {
+      if (hasMember(members, node)) return members;
+      trouble.say("not a member", sentenceOfWaiting(members, options));
+    } else if (knowsMembers) {
+      tell(`goes on with what its data directory says: ${members}`);
+      return undefined;
+    } else {
+      const report = await client.explain(ATTEMPT).catch(passingProblemOf);
+      if (typeof report !== "string" && hasMember(report.configuration, node, "voter")) {
+        return report.configuration;
+      }
+      trouble.say("no answer", `waits to join: ${members}. The nodes of a new cluster start without joining`);
+    }
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  }
+}
+
+function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {
+  return members.some(({ id, role }) => id === node && (wanted === undefined || role === wanted));
+}
+
+/** Why nobody answers, if that may pass soon. Throws all other errors. */
+function passingProblemOf(error: unknown): string {
+  if (error instanceof ClientError && !LASTING_ERRORS.includes(error.code)) return error.message;
+  throw error;
+}
+
+function sentenceOfWaiting(
+  { members, leader }: Configuration & { readonly leader: number },
+  { node, advise }: NodeOptions,
+): string {
+  const ids = members.map(({ id }) => id).join(", ");
+  const at = members.find(({ id }) => id === leader);
+  const advice = at && advise?.({
+    code: "notRegistered",
+    node,
+    registerAt: nameOf({ host: at.host, port: at.clientPort }),
+  });
+  return `is not a member yet (the members are ${ids}); it waits until it is registered${
+    advice === undefined ? "" : `: ${advice}`
+  }`;
+}
