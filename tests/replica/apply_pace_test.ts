@@ -38,10 +38,11 @@ Deno.test("a leader with a slow machine makes small batches, and applies one of 
   assertEquals(fixture.replica.view().lastApplied, 13);
 });
 
-Deno.test("a leader sends heartbeats while it works through a backlog, though each turn is longer than one", () => {
+/** A leader whose turns take longer than a heartbeat, and that has applied few of its `count` committed commands. */
+function leaderWithBacklog(count: number): Fixture {
   const fixture = new Fixture([1, 2, 3], 100);
   fixture.leadSettled();
-  for (let sequence = 1; sequence <= 20; sequence++) {
+  for (let sequence = 1; sequence <= count; sequence++) {
     fixture.put(`w${sequence}`, sequence);
     fixture.replica.flush();
     if (sequence === 4) fixture.msPerCommand = 30;
@@ -50,8 +51,21 @@ Deno.test("a leader sends heartbeats while it works through a backlog, though ea
     fixture.standStill(0);
   }
   fixture.isTurnLong = true;
-  fixture.acknowledge(fixture.replica.view().lastLogIndex);
-  fixture.acknowledge(21);
+  while (fixture.replica.view().commitIndex <= count) {
+    fixture.acknowledge(fixture.replica.view().lastLogIndex);
+  }
+  return fixture;
+}
+
+Deno.test("a leader does not take the time of its own work for the silence of its followers", () => {
+  const fixture = leaderWithBacklog(90);
+  for (let turn = 0; turn < 30; turn++) fixture.standStill(0);
+  const { role, lastApplied, commitIndex } = fixture.replica.view();
+  assertEquals([role, lastApplied < commitIndex], ["leader", true]);
+});
+
+Deno.test("a leader sends heartbeats while it works through a backlog, though each turn is longer than one", () => {
+  const fixture = leaderWithBacklog(20);
   fixture.sent.length = 0;
   for (let turn = 0; turn < 2; turn++) fixture.standStill(0);
   assertEquals(fixture.replica.view().lastApplied < 21, true, "there is still a backlog");
