@@ -22,7 +22,7 @@
  * @module
  */
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../packraft/mod.ts";
-import type { StateComparison } from "./progress.ts";
+import type { Progress, StateComparison } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
@@ -65,6 +65,11 @@ export function moveHashIndex(state: ServerState, leader: Leader): void {
 export function hashAnswer(state: ServerState, hashIndex: number): { hashIndex: number; stateHash: number } {
   const stateHash = state.stateHashes.at(hashIndex);
   return stateHash === undefined ? { hashIndex: 0, stateHash: 0 } : { hashIndex, stateHash };
+}
+
+/** A follower answers. If it was away for long, nobody has waited for witnesses meanwhile: they get their time anew. */
+export function maybeForgetDispute(state: ServerState, { heardMs, comparison }: Progress): void {
+  if (!isWithin(state, WITNESS_TIMEOUTS, heardMs)) comparison.disputedSinceMs = undefined;
 }
 
 /** Compares a follower's answer. */
@@ -162,14 +167,16 @@ function judge(state: ServerState, leader: Leader, from: NodeId, compared: State
 
 /** Whether some voter has not shown its state after this entry yet, and is likely to do so soon. */
 function mayLearnMore(state: ServerState, leader: Leader, index: number, disputedMs: number): boolean {
-  const isWithin = (timeouts: number, sinceMs: number) =>
-    state.nowMs - sinceMs <= timeouts * state.options.electionTimeoutMs.max;
   return [...leader.progress].some(([node, { comparison: { differsAt, agreesUpTo }, heardMs, matchIndex }]) =>
     state.voters.includes(node) && differsAt === 0 && agreesUpTo < index &&
-    isWithin(WITNESS_TIMEOUTS, heardMs) &&
+    isWithin(state, WITNESS_TIMEOUTS, heardMs) &&
     // A voter with a full disk answers for ever, and never gets further.
-    isWithin(matchIndex >= index ? LAGGING_WITNESS_TIMEOUTS : WITNESS_TIMEOUTS, disputedMs)
+    isWithin(state, matchIndex >= index ? LAGGING_WITNESS_TIMEOUTS : WITNESS_TIMEOUTS, disputedMs)
   );
+}
+
+function isWithin(state: ServerState, timeouts: number, sinceMs: number): boolean {
+  return state.nowMs - sinceMs <= timeouts * state.options.electionTimeoutMs.max;
 }
 
 /** The leader tells a verdict once. If the message is lost, the next answers lead to the verdict again. */

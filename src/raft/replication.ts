@@ -7,7 +7,7 @@
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../packraft/mod.ts";
 import { noteCurrent, noteReading, ownClockMs } from "./ages.ts";
 import { maybeLeave, maybeNoteRemoved } from "./departures.ts";
-import { compareStates, hashAnswer, noteDivergence } from "./divergence.ts";
+import { compareStates, hashAnswer, maybeForgetDispute, noteDivergence } from "./divergence.ts";
 import { lastIndexAfter } from "./entry_span.ts";
 import { NO_ROUND } from "./heartbeats.ts";
 import { maybePromote } from "./learners.ts";
@@ -115,6 +115,7 @@ export function handleAppendEntriesResponse(
     return;
   }
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
+  maybeForgetDispute(state, progress);
   progress.heardMs = state.nowMs;
   progress.readRound = Math.max(progress.readRound, response.readRound);
   noteReading(state.role, progress.readings, response.clockMs);

@@ -176,9 +176,10 @@ Deno.test("a third that stays away cannot say who is wrong: the leader does not 
   assertEquals(verdicts(cluster), []);
 });
 
-/** A leader that writes at each heartbeat. Node 2 shows `stateOfTwo`; node 3 has its log and its state as far as it says. */
+/** A leader that writes at each heartbeat. Node 2 shows `stateOfTwo`, unless it is away; node 3 has its log and its state as far as it says. */
 class Dispute {
   stateOfTwo = wrongFrom(9);
+  isTwoAway = false;
   readonly #leader = settledLeaderOf([1, 2, 3], 2, logOf(1, 1, 1, 1), { hashAfter: sound });
 
   /** The first verdict within `forMs`, as the kind of event and the node that is called wrong. */
@@ -188,6 +189,7 @@ class Dispute {
       leader.propose(leader.view.lastLogIndex);
       leader.wait(HEARTBEAT_MS);
       for (const { to, message } of sentOf(leader.settle(), "AppendEntriesRequest")) {
+        if (to === 2 && this.isTwoAway) continue;
         const last = leader.view.lastLogIndex;
         const { matchIndex, applied } = to === 3 ? third(last) : { matchIndex: last, applied: last };
         const hashIndex = message.hashIndex <= applied ? message.hashIndex : 0;
@@ -227,6 +229,17 @@ Deno.test("a third that has the entry and never shows a hash is given up too", (
     dispute.verdict(62 * ELECTION_MAX_MS, (last) => ({ matchIndex: last, applied: 5 })),
     "disputed",
   );
+});
+
+Deno.test("the time for which the other side of a dispute was away does not count against a witness", () => {
+  const dispute = new Dispute();
+  const lagging = (last: number) => ({ matchIndex: last, applied: 5 });
+  assertEquals(dispute.verdict(5 * ELECTION_MAX_MS, lagging), "none");
+  dispute.isTwoAway = true;
+  assertEquals(dispute.verdict(60 * ELECTION_MAX_MS, lagging), "none");
+  dispute.isTwoAway = false;
+  assertEquals(dispute.verdict(55 * ELECTION_MAX_MS, lagging), "none");
+  assertEquals(dispute.verdict(7 * ELECTION_MAX_MS, lagging), "disputed");
 });
 
 Deno.test("the wait for a witness begins anew with each dispute", () => {
