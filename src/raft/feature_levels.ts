@@ -18,6 +18,11 @@ export function levelOf({ levels }: Pick<Configuration, "levels">): number {
   return levels?.length ?? 0;
 }
 
+/** Whether the log and a program have other names for one level. That program ends when it applies the entry. */
+export function hasOtherLevels({ levels }: Pick<Configuration, "levels">, known: readonly string[]): boolean {
+  return levels?.some((name, at) => name !== (known[at] ?? name)) ?? false;
+}
+
 /** Whether a node knows all that may be in the log. One that has not said what it knows is of the first version. */
 export function knowsLevels(state: ServerState, node: NodeId): boolean {
   return (state.levels.get(node) ?? 0) >= levelOf(state.configuration);

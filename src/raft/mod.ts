@@ -38,6 +38,7 @@
 export * from "./types.ts";
 export { withAddresses } from "./configurations.ts";
 export { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
+export { hasOtherLevels } from "./feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
 export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";

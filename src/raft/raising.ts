@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { levelOf } from "./feature_levels.ts";
+import { hasOtherLevels, levelOf } from "./feature_levels.ts";
 import { isHeard } from "./followers.ts";
 import { whyNotYet } from "./membership.ts";
 import type { Leader } from "./role.ts";
@@ -16,8 +16,8 @@ import type { ServerState } from "./state.ts";
 export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   const { options: { levels = [] }, configuration, rules } = state;
   if (levels.length <= levelOf(configuration)) return;
-  // This program ends when it applies that entry. If it logged its own names first, no program would fit the log.
-  if (configuration.levels?.some((name, at) => name !== levels[at])) return;
+  // If this program logged its own names before it ends, no program would fit the log.
+  if (hasOtherLevels(configuration, levels)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) =>
     id === state.id ? levels.length : isHeard(state, leader, id) ? state.levels.get(id) ?? 0 : 0

@@ -6,7 +6,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState } from "../machine/mod.ts";
-import type { NodeId, RaftServer, RaftView } from "../raft/mod.ts";
+import { hasOtherLevels, type NodeId, type RaftServer, type RaftView } from "../raft/mod.ts";
 import {
   levelIsRising,
   needsHigherLevel,
@@ -29,13 +29,16 @@ export function refusalOfCommand(
     // The bytes are not in the log yet. To end here would let any client end each leader in turn.
     return refusedByMachine(`levelOf() of the state machine "${machine.name}" failed: ${messageOf(error)}`);
   }
-  if (level <= Math.min(known.length, raft.committedConfiguration.levels?.length ?? 0)) return undefined;
+  if (level <= 0) return undefined;
+  const committed = raft.committedConfiguration;
+  const isReached = level <= Math.min(known.length, committed.levels?.length ?? 0);
+  if (isReached && !hasOtherLevels(committed, known)) return undefined;
   const { leader, configuration } = raft.view();
   // The leader may know more. The command must not wait in the queue here: this server may lead by the next flush.
   if (!raft.isLeader) return notLeader(leader, raft.addressOf(leader));
   const neededVersion = known[level - 1];
-  // A new leader does not know yet that the level in its log is committed. If it is too old for that level, it ends as
-  // soon as it knows. Either way the next attempt may succeed.
+  // A new leader does not know yet that the level in its log is committed. If it is too old for that level, or has another
+  // name for it, it ends as soon as it applies it. Either way the next attempt may succeed.
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
   if (neededVersion !== undefined) {

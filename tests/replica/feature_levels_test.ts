@@ -76,6 +76,21 @@ Deno.test("a command above the cluster's level is refused, with the version that
   assertMatch(`${submit(2)}`, /^badRequest: levelOf\(\) of "levelled" gives 2 .* started with 1 in levels/);
 });
 
+Deno.test("a leader that has another name for the level of its log logs no command of that level", () => {
+  const { replica, submit, hear } = replicaOfTwo();
+  passTime(replica, 0, 200);
+  for (const vote of votesFor(1)) replica.receive(2, vote);
+  replica.flush();
+  hear(1);
+  passTime(replica, 200, 230);
+  hear(1);
+  assertEquals(submit(1), "SubmitResponse");
+  // As a build that leads while it still repeats the entries before that of the level.
+  replica.store.levels = ["0.3.0"];
+  assertEquals(submit(0), "SubmitResponse");
+  assertMatch(`${submit(1)}`, /^busy: /);
+});
+
 Deno.test("a command that comes just before the node wins its election does not slip into the log", () => {
   const { replica, answers } = replicaOfTwo();
   passTime(replica, 0, 200);
