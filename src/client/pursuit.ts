@@ -9,7 +9,7 @@ import { attemptOf, isFinal, needsLeader } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, doesNotLead, type RequestProgress } from "./decisions.ts";
-import { ClientClosedError, NoAnswerError, OutcomeUnknownError } from "./errors.ts";
+import { ClientClosedError, NoAnswerError, OutcomeUnknownError, RequestError } from "./errors.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "./page_queue.ts";
@@ -200,12 +200,16 @@ function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
 }
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */
-function brokenOff(server: ServerAddress, outcome: Outcome): NoAnswerError {
-  const why = outcome.kind === "answered" ? reasonIn(outcome.responses) : outcome.reason;
+function brokenOff(server: ServerAddress, outcome: Outcome): NoAnswerError | RequestError {
+  const last = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
+  // The state machine has failed. It would do the same for whoever asks again.
+  if (last?.type === "ErrorResponse" && last.code === "badRequest") {
+    return new RequestError(last.message, last.reason);
+  }
+  const why = outcome.kind === "answered" ? reasonIn(last) : outcome.reason;
   return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ask again for all of it`);
 }
 
-function reasonIn(responses: readonly ClientResponse[]): string {
-  const last = responses.at(-1);
+function reasonIn(last: ClientResponse | undefined): string {
   return last?.type === "ErrorResponse" ? last.message : "it answered with something else";
 }

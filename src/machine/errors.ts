@@ -74,5 +74,9 @@ export function shownKind(value: unknown): string {
 
 /** What a machine has thrown, which need not be an error. */
 export function messageOf(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
+  try {
+    return String(thrown instanceof Error ? thrown.message : thrown);
+  } catch {
+    return shownKind(thrown); // an object without a prototype has no text
+  }
 }

@@ -6,7 +6,6 @@
  */
 import { type ClientResponse, type ClientResponseOf, MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState, type StateMachine, type Subscription } from "../machine/mod.ts";
-
 import { refusedByMachine, unwatchable } from "./responses.ts";
 
 /** About how many bytes of news one response carries. */
@@ -69,35 +68,30 @@ export class NewsStream {
    * machine fails, only this subscription ends: no state depends on it, and the caller may be outside any turn.
    */
   take(): ClientResponse {
-    if (this.#failure === undefined) return this.#take();
+    const news: Uint8Array[] = [];
+    try {
+      if (this.#failure === undefined) return this.#takeInto(news);
+    } catch (error) {
+      this.#failure = messageOf(error);
+      this.#hasNews = true;
+      // The news before the failure still leaves.
+      if (news.length > 0) return { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news };
+    }
     this.end();
     return refusedByMachine(
       `the state machine "${this.#state.machineName}" failed to give its news: ${this.#failure}`,
     );
   }
 
-  /** After a failure it gives no bytes, so that the news before it still leaves. */
-  #next(): Uint8Array | undefined {
-    try {
-      const next = this.#subscription.next();
-      if (next === undefined || next.length <= MAX_ANSWER_BYTES) return next;
-      this.#failure = `it has ${next.length} B; ${MAX_ANSWER_BYTES} are allowed`;
-    } catch (error) {
-      this.#failure = messageOf(error);
-    }
-    return new Uint8Array();
-  }
-
-  #take(): ClientResponseOf<"SubscribeResponse"> {
+  #takeInto(news: Uint8Array[]): ClientResponseOf<"SubscribeResponse"> {
     this.#isNew = false;
-    const news: Uint8Array[] = [];
     let sizeBytes = 0;
     let isDrained = false;
     this.#isLooking = false;
     while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
-      const next = this.#next();
+      const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
-      else if (next.length === 0) this.#isLooking = true;
+      else if (checkedLength(next) === 0) this.#isLooking = true;
       else {
         news.push(next);
         sizeBytes += next.length;
@@ -125,4 +119,10 @@ export class NewsStream {
     this.#hasNews = true;
     this.onNews();
   }
+}
+
+function checkedLength(piece: Uint8Array): number {
+  if (!(piece instanceof Uint8Array)) throw new TypeError("it is no Uint8Array");
+  if (piece.length <= MAX_ANSWER_BYTES) return piece.length;
+  throw new RangeError(`it has ${piece.length} B; ${MAX_ANSWER_BYTES} are allowed`);
 }

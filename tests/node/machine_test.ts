@@ -250,7 +250,15 @@ testOnLoopback("a machine that cannot restore its first state is named as broken
 });
 
 for (
-  const [problem, next] of [["oh", fail], ["it has 2000000 B", () => new Uint8Array(2_000_000)]] as const
+  const [problem, next] of [
+    ["oh", fail],
+    ["it has 2000000 B", () => new Uint8Array(2_000_000)],
+    ["it is no Uint8Array", () => "text" as never],
+    ["a value of type object", () => {
+      throw Object.create(null);
+    }],
+    ["not over", () => undefined],
+  ] as const
 ) {
   for (const goodCount of [0, 3]) {
     testOnLoopback(
@@ -258,14 +266,20 @@ for (
       async () => {
         await using fixture = new Fixture();
         let [left, gotCount] = [goodCount, 0];
-        const subscribe = () => ({ next: () => left-- > 0 ? Uint8Array.of(1) : next(), end() {} });
+        const subscribe = () => ({
+          next: () => left-- > 0 ? Uint8Array.of(1) : next(),
+          get isOver(): boolean {
+            throw new Error("not over");
+          },
+          end() {},
+        });
         await fixture.start(Object.assign(new Endless(), { subscribe }));
         await fixture.client.submit("1");
         await assertRejects(
           async () => {
             for await (const { news } of fixture.client.subscribe("")) gotCount += news.length;
           },
-          Error,
+          RequestError,
           `"endless" failed to give its news: ${problem}`,
         );
         assertEquals(gotCount, goodCount);
