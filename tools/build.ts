@@ -141,7 +141,9 @@ async function run(args: string[]): Promise<{ ok: boolean; stderr: string }> {
 
 /** The most telling line of Deno's complaint. */
 function reasonOf(stderr: string): string {
-  const lines = stderr.split("\n").map((line) => line.trim()).filter((line) => line !== "");
-  const line = lines.find((line) => line.includes("denort")) ?? lines[0] ?? "no reason was given";
+  const [complaint = ""] = stderr.split("Stack backtrace:");
+  const lines = complaint.split("\n").map((line) => line.trim()).filter((line) => line !== "");
+  const line = lines.find((line) => line.includes("denort")) ??
+    (lines.includes("Caused by:") ? lines.at(-1) : lines[0]) ?? "no reason was given";
   return line.replace(/^\d+: /, ""); // its number in a list of causes
 }

@@ -41,7 +41,10 @@ export async function makeNpmPackage(output: string): Promise<void> {
     }
   }
   await Deno.writeTextFile(`${folder}/package.json`, JSON.stringify(manifest(), null, 2) + "\n");
-  await Deno.copyFile(new URL("docs/client.md", ROOT), `${folder}/README.md`);
+  // The other documents are not in the package, so links to them would lead nowhere.
+  const readme = (await Deno.readTextFile(new URL("docs/client.md", ROOT)))
+    .replaceAll(/\[([^\]]+)\]\((\w+\.md)[^)]*\)/g, "$1 (see `docs/$2` of drafty)");
+  await Deno.writeTextFile(`${folder}/README.md`, readme);
   await Deno.copyFile(new URL("LICENSE", ROOT), `${folder}/LICENSE`);
 }
 
