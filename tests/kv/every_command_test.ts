@@ -1,0 +1,65 @@
+/** A new command has to be added in several places. These tests name the ones that were forgotten. */
+import { assertEquals } from "@std/assert";
+import { ATOMIC, ByteReader, STORE_COMMANDS } from "../../packraft/mod.ts";
+import type { Identity } from "../../src/access/mod.ts";
+import { lackFor } from "../../src/access/request_rights.ts";
+import { textOfCommand } from "../../src/kv/command_text.ts";
+import { KeyValueMachine } from "../../src/kv/mod.ts";
+import { writeEachKind } from "../fixtures/contents.ts";
+import { bytes } from "./commands.ts";
+import { MUTATION_KINDS, SAMPLE_COMMANDS } from "./sample_commands.ts";
+import { atomic } from "./store_commands.ts";
+
+const canRead = (await Deno.permissions.query({ name: "read" })).state === "granted";
+
+function namesWhere(isSo: (command: Uint8Array) => boolean): string[] {
+  return [...SAMPLE_COMMANDS].filter(([, command]) => isSo(command)).map(([name]) => name);
+}
+
+Deno.test("a token may send each command for its own keys, and for no others (src/access/request_rights.ts)", () => {
+  const isRefusedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
+    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+    const leased = () => [{ space: "", key: bytes("k") }];
+    return lackFor(
+      { name: "w", role: "write", scopes },
+      { type: "SubmitRequest", ...session, command },
+      leased,
+    ) !==
+      undefined;
+  };
+  const own = isRefusedFor([{ space: "", prefix: bytes("k") }, { space: "db", prefix: bytes("") }]);
+  const other = isRefusedFor([{ space: "", prefix: bytes("z") }]);
+  assertEquals(namesWhere(own), []);
+  assertEquals(namesWhere((command) => !other(command)), ["grantLease"]);
+});
+
+Deno.test("drafty log has words for each command (src/kv/command_text.ts)", () => {
+  // It shows puts and deletes as pairs.
+  assertEquals(namesWhere((command) => textOfCommand(command, String) === undefined), ["put", "delete"]);
+});
+
+Deno.test("a fixture gets each command and each kind of mutation (tests/fixtures/contents.ts)", async () => {
+  const commands = new Set(Object.values(STORE_COMMANDS).map(({ number }) => number));
+  const kinds = new Set(MUTATION_KINDS);
+  const result = new KeyValueMachine().apply(atomic([]), { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });
+  await writeEachKind({
+    put: () => Promise.resolve(),
+    delete: () => Promise.resolve(commands.delete(STORE_COMMANDS.delete.number)),
+    submit(command) {
+      commands.delete(command[1] ?? 0);
+      if (command[1] === STORE_COMMANDS.atomic.number) {
+        for (const { kind } of ATOMIC.read(new ByteReader(command, 2)).mutations) kinds.delete(kind);
+      }
+      return Promise.resolve({ index: 1, result });
+    },
+  }, "tag");
+  assertEquals([...commands, ...kinds], []);
+});
+
+Deno.test("docs/protocol.md has each command with its number", { ignore: !canRead }, () => {
+  const text = Deno.readTextFileSync(new URL("../../docs/protocol.md", import.meta.url));
+  const missing = Object.entries(STORE_COMMANDS).filter(([name, { number }]) =>
+    !new RegExp(`^\\| ${name} +\\| \`00 ${Uint8Array.of(number).toHex()}\``, "m").test(text)
+  );
+  assertEquals(missing.map(([name]) => name), []);
+});
