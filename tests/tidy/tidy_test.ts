@@ -4,6 +4,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
+import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import {
   layerOf,
   relativeImportsOf,
@@ -332,7 +333,15 @@ tidyTest("the version is the same everywhere", () => {
   const read = (path: string) => Deno.readTextFileSync(new URL(path, ROOT));
   const { version } = JSON.parse(read("deno.json")) as { version: string };
   assertEquals(/VERSION = "(.*)"/.exec(read("src/version.ts"))?.[1], version);
-  assertEquals(read("CHANGELOG.md").includes(`## ${version}`), true);
+  assertEquals(JSON.parse(read("examples/javascript/package.json")).dependencies["@drafty/drafty"], version);
+  const headings = [...read("CHANGELOG.md").matchAll(/^## (\S+) — (?:unreleased|\d{4}-\d\d-\d\d)$/gm)];
+  const versions = headings.map(([, name = ""]) => name);
+  assertEquals(versions[0], version);
+  // A node that is too old asks for one of these by name. The first version is no level.
+  assertEquals(
+    FEATURE_LEVELS,
+    versions.toReversed().slice(1).filter((name) => FEATURE_LEVELS.includes(name)),
+  );
 });
 
 tidyTest("dependencies are pinned to exact versions", () => {
