@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { encodePacket } from "../../packraft/mod.ts";
+import { encodePacket, FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { Store } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { World } from "./world.ts";
@@ -68,7 +68,7 @@ export class StageDirectories {
   askElsewhere(node: NodeId, to: NodeId, round: number): void {
     this.#world.soundness.forgets(node); // as soon as it is let begin
     const nowhere = { host: "", peerPort: 0, addressIndex: 0 };
-    const speaker = { from: node, life: 0, wallMs: 0, level: 0, luid: "elsewhere" };
+    const speaker = { from: node, life: 0, wallMs: 0, level: FEATURE_LEVELS.length, luid: "elsewhere" };
     const envelope = { clusterId: "sim", clusterUid: "", to, ...speaker, ...nowhere };
     const message = { type: "RejoinRequest", term: 0, round } as const;
     const elsewhere = this.#world.process(`node ${node} elsewhere`, { end: node });

@@ -7,6 +7,7 @@
 import {
   ByteReader,
   type ClientResponse,
+  FEATURE_LEVELS,
   type Mutation,
   NEWS,
   PLAIN_MUTATION,
@@ -124,7 +125,7 @@ export class StageStore {
   upgrade(node: NodeId, version: string): void {
     const machine = this.#world.machine(node);
     machine.kill();
-    machine.levels = [version];
+    machine.levels = [...FEATURE_LEVELS, version];
     this.#steps.tell(`node ${node} is upgraded to version ${version}`);
     machine.start();
   }

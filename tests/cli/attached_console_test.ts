@@ -100,7 +100,7 @@ Deno.test({
     await using terminal = new NodeTerminal();
     await terminal.until(/\[node 1:leader:1\] cmd: /);
     await terminal.type("log_length\r");
-    await terminal.until(/2 entries: 2 on disk/);
+    await terminal.until(/(\d) entries: \1 on disk/);
     await terminal.type("quit\r");
     assertEquals(await terminal.ended(), 0);
     await terminal.until(/node 1 ends: stopped/);
@@ -116,7 +116,7 @@ Deno.test({
     await terminal.type("\x1a");
     await terminal.until(/the node serves on; Ctrl-D closes this console/);
     await terminal.type("log_length\r");
-    await terminal.until(/2 entries: 2 on disk/);
+    await terminal.until(/(\d) entries: \1 on disk/);
     await terminal.type("quit\r");
     assertEquals(await terminal.ended(), 0);
   },

@@ -41,6 +41,7 @@ function consoleTest(
         node: 1,
         dataDirectory: folder,
         isNewCluster: true,
+        levels: [], // a level takes an entry, and the tests count entries
         log,
         ...options,
       });

@@ -1,6 +1,6 @@
 /** Reads that a node serves as it has it, or for its leader, and how old they are. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import type { ClientResponse } from "../../packraft/mod.ts";
+import { type ClientResponse, FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { encodeCommand } from "../../src/kv/mod.ts";
 import type { Entry } from "../../src/raft/mod.ts";
 import { DivergedError } from "../../src/replica/mod.ts";
@@ -109,7 +109,8 @@ Deno.test("a node that is the whole cluster is always current", () => {
   const fixture = new Fixture([1]);
   fixture.wait(1);
   fixture.wait(500);
-  assertEquals(shown(fixture.get("r1", "stale")), [undefined, 1, 0]);
+  const lastIndex = FEATURE_LEVELS.length === 0 ? 1 : 2; // the level takes an entry
+  assertEquals(shown(fixture.get("r1", "stale")), [undefined, lastIndex, 0]);
 });
 
 Deno.test("a stale read of all data says the same on every page", () => {

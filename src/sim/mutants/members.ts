@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import type { SettingsOverride } from "../settings.ts";
@@ -24,7 +25,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     origin: "rolling upgrades: the others cannot go on",
     rules: { levelToRaise: (known) => Math.max(...known) },
     hooks: (node) => ({
-      makeStore: () => Object.assign(new Store(), { levels: node === 1 ? ["9.0.0"] : [] }),
+      makeStore: () => Object.assign(new Store(), node === 1 ? { levels: [...FEATURE_LEVELS, "9.0.0"] } : {}),
     }),
   },
   {

@@ -69,10 +69,16 @@ export const CLIENT_SCENARIOS = [
     const first = c.beginGet("x", { at: 1 });
     c.until("answers to the first round are under way", () => late.count === 2);
     late.close();
+    const round = () => {
+      const part = c.view(1)?.part;
+      return part?.name === "leader" ? part.reads.round : 0;
+    };
+    const firstRound = round();
     c.elect(2);
     c.elect(1);
     c.put("y", "1", { at: 1 });
     c.settle();
+    c.until("the next round has the number of the first", () => round() >= firstRound - 1);
     // Node 1 does not hear that its new term is over as well, and its clock does not tell it either.
     c.setClockRate(1, 1e-6);
     const apart = c.drop((_message, from, to) => from === 1 || to === 1);

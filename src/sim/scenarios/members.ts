@@ -336,7 +336,7 @@ export const MEMBER_SCENARIOS = [
   }, (c) => {
     c.store.upgrade(1, "9.0.0");
     c.elect(1);
-    const isRaised = () => (c.view(1)?.configuration.levels?.length ?? 0) > 0;
+    const isRaised = () => c.view(1)?.configuration.levels?.includes("9.0.0") === true;
     for (let ms = 0; ms < 500 && !isRaised(); ms++) c.advance(1);
     if (isRaised()) c.tell("node 1 has raised the log to version 9.0.0, which no other node runs");
     c.put("x", "1", { at: 1 });
