@@ -8,20 +8,25 @@ import { isHeard } from "./followers.ts";
 import { whyNotYet } from "./membership.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
+import type { NodeId } from "./types.ts";
 
 /**
- * Raises the level as far as all members know it. Each of them has to have said so just now: a silent member may come
- * back with the version that it had before. Only one change of the membership may be under way, and this is one.
+ * How many levels a leader can count on at a member. That one has to have said so just now: a silent member may come
+ * back with the version that it had before. Undefined if it has had no time yet to answer this leader.
  */
+export function levelAt(state: ServerState, node: NodeId): number | undefined {
+  if (node === state.id) return state.options.levels?.length ?? 0;
+  return state.role.name === "leader" && isHeard(state, state.role, node) ? state.levels.get(node) : 0;
+}
+
+/** Raises the level as far as all members know it. Only one change of the membership may be under way, and this is one. */
 export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   const { options: { levels = [] }, configuration, rules } = state;
   if (levels.length <= levelOf(configuration)) return;
   // If this program logged its own names before it ends, no program would fit the log.
   if (hasOtherLevels(configuration, levels)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
-  const known = configuration.members.map(({ id }) =>
-    id === state.id ? levels.length : isHeard(state, leader, id) ? state.levels.get(id) ?? 0 : 0
-  );
+  const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);
   const level = Math.min(levels.length, rules.levelToRaise(known));
   if (level > levelOf(configuration)) state.appendMembership({ levels: levels.slice(0, level) });
 }

@@ -25,7 +25,7 @@ import {
   maybeWaitForLeader,
 } from "./election.ts";
 import { lastIndexOf } from "./entry_span.ts";
-import { maybeRaiseLevel } from "./raising.ts";
+import { levelAt, maybeRaiseLevel } from "./raising.ts";
 import { handleLifeNotice, whyOfAnotherLife } from "./lives.ts";
 import { malformationOf } from "./malformed.ts";
 import { absurdityOf } from "./numbers.ts";
@@ -276,7 +276,7 @@ export class RaftServer {
       configuration: state.configuration,
       committedConfiguration: state.committedConfiguration,
       progress: role.name === "leader" ? role.progress : undefined,
-      knownLevels: state.levels,
+      levelAt: (node) => levelAt(state, node),
       part: role,
       ageMs: ageMsOf(state),
       nowMs: state.nowMs,

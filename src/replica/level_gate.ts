@@ -42,16 +42,16 @@ export function refusalOfCommand(
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
   if (neededVersion !== undefined) {
-    return needsHigherLevel(programName, neededVersion, membersBelow(level, raft.view()));
+    const older = membersBelow(level, raft.view());
+    // If nobody holds the level back, it rises in a moment. A new cluster must not refuse its first commands.
+    return older.length === 0 ? levelIsRising() : needsHigherLevel(programName, neededVersion, older);
   }
   return Number.isInteger(level)
     ? unnamedLevel(machine.name, level, known.length)
     : unknownCommand(machine.name, command);
 }
 
-/** The other members that have not said that they know a level. */
-export function membersBelow(level: number, { id: self, configuration, knownLevels }: RaftView): NodeId[] {
-  return configuration.members.map(({ id }) => id).filter((id) =>
-    id !== self && (knownLevels.get(id) ?? 0) < level
-  );
+/** The members that have said that they do not know a level, or are silent. */
+export function membersBelow(level: number, { configuration, levelAt }: RaftView): NodeId[] {
+  return configuration.members.map(({ id }) => id).filter((id) => (levelAt(id) ?? level) < level);
 }

@@ -209,10 +209,9 @@ export function needsHigherLevel(
   neededVersion: string,
   older: readonly NodeId[],
 ): ClientResponse {
-  // If all have said that they know it, one of them has been silent since.
-  const whom = older.length === 0 ? "them all" : nodeList(older);
-  const message =
-    `not every member knows this command yet: start ${whom} with ${program} ${neededVersion} or later`;
+  const message = `not every member knows this command yet: start ${
+    nodeList(older)
+  } with ${program} ${neededVersion} or later`;
   return error("notNow", "notDone", 0, message, "levelTooLow");
 }
 

@@ -132,8 +132,6 @@ for (const source of ["log", "snapshot"]) {
       await using fixture = new Fixture();
       const levelled = () => Object.assign(new Endless(), { levelOf: () => 1 });
       const first = await fixture.start(levelled(), ["1.0"]);
-      const isRaised = async () => (await fixture.client.explain()).configuration.levels !== undefined;
-      await until(isRaised, "the level to be raised");
       await fixture.client.submit("1");
       const { out } = await run("client", "--server", fixture.server, "status");
       assertMatch(out, / machine\n.* endless 1\.0\n.*\nits log needs endless 1\.0 or later\n$/s);

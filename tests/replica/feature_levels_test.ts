@@ -20,14 +20,14 @@ const LEVELLED: StateMachine = {
   restore: () => {},
 };
 
-/** Node 1 of two, whose program knows one level. */
-function replicaOfTwo() {
+/** Node 1 of two, or of these voters, whose program knows one level. */
+function levelledReplica(voters = [1, 2]) {
   const answers: ClientResponse[] = [];
   const store = new ReplicatedState(LEVELLED);
   store.levels = ["0.2.0"];
   const replica = new Replica<string>(
     {
-      raft: raftOptionsOf([1, 2]),
+      raft: raftOptionsOf(voters),
       storage: forgetfulStorage({ append: () => {}, sync: () => {} }),
       store,
       clusterId: "drafty",
@@ -59,10 +59,11 @@ function replicaOfTwo() {
 }
 
 Deno.test("a command above the cluster's level is refused, with the version that all members need", () => {
-  const { replica, submit, hear } = replicaOfTwo();
+  const { replica, submit, hear } = levelledReplica();
   passTime(replica, 0, 200);
   for (const vote of votesFor(1)) replica.receive(2, vote, { level: 0 });
   replica.flush();
+  hear(0);
   const refusal =
     "notNow: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
@@ -76,8 +77,34 @@ Deno.test("a command above the cluster's level is refused, with the version that
   assertMatch(`${submit(2)}`, /^badRequest: levelOf\(\) of "levelled" gives 2 .* started with 1 in levels/);
 });
 
+Deno.test("a command whose level all members know has only to wait until the leader has raised it", () => {
+  const { replica, submit, hear } = levelledReplica();
+  passTime(replica, 0, 200);
+  for (const vote of votesFor(1)) replica.receive(2, vote, { level: 1 });
+  replica.flush();
+  assertMatch(`${submit(1)}`, /^busy: /, "node 2 has not answered this leader yet");
+  hear(1);
+  assertMatch(`${submit(1)}`, /^busy: /, "the next heartbeat raises the level");
+  passTime(replica, 200, 230);
+  hear(1);
+  assertEquals(submit(1), "SubmitResponse");
+});
+
+Deno.test("a member that knew the level and has gone silent is named as the one that holds it back", () => {
+  const { replica, submit } = levelledReplica([1, 2, 3]);
+  passTime(replica, 0, 200);
+  for (const vote of votesFor(1)) replica.receive(2, vote);
+  replica.flush();
+  replica.receive(3, acknowledgement(1, 1), { level: 1 });
+  for (let ms = 200; ms < 400; ms += 10) {
+    passTime(replica, ms, ms + 10);
+    replica.receive(2, acknowledgement(1, 1), { level: ms < 350 ? 0 : 1 });
+  }
+  assertMatch(`${submit(1)}`, /^notNow: .* start node 3 with levelled 0.2.0 or later$/);
+});
+
 Deno.test("a leader that has another name for the level of its log logs no command of that level", () => {
-  const { replica, submit, hear } = replicaOfTwo();
+  const { replica, submit, hear } = levelledReplica();
   passTime(replica, 0, 200);
   for (const vote of votesFor(1)) replica.receive(2, vote);
   replica.flush();
@@ -92,7 +119,7 @@ Deno.test("a leader that has another name for the level of its log logs no comma
 });
 
 Deno.test("a command that comes just before the node wins its election does not slip into the log", () => {
-  const { replica, answers } = replicaOfTwo();
+  const { replica, answers } = levelledReplica();
   passTime(replica, 0, 200);
   const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
   for (const vote of votesFor(1)) {
@@ -109,7 +136,7 @@ Deno.test("a command that comes just before the node wins its election does not 
 
 /** A leader that has these levels from the leader before it, and does not know yet that they are committed. */
 function heirOf(levels: readonly string[]) {
-  const parts = replicaOfTwo();
+  const parts = levelledReplica();
   const { replica } = parts;
   const data = encodeMembership({ ...replica.view().configuration, levels });
   replica.receive(

@@ -61,7 +61,7 @@ function viewOf(
       spanOfBytes: (from) => ({ upTo: from, bytes: 0 }),
     },
     progress: undefined,
-    knownLevels: new Map(),
+    levelAt: () => 0,
     configuration: beginningOf(3),
     committedConfiguration: beginningOf(3),
     part: {
