@@ -57,7 +57,7 @@ class Upgrading {
   appendUnder(node: NodeId, text: string): string {
     const session = { clientId: new Uint8Array(16).fill(9), sequence: ++this.#sequence, answeredUpTo: 0 };
     // Seed 2 loses a fifth of all messages. Few leaders last there, and it takes luck that this one does.
-    for (let attempt = 0; attempt < 300; attempt++) {
+    for (let attempt = 0; attempt < 1_000; attempt++) {
       const leader = this.world.leader();
       if (leader !== 0 && leader !== node) this.#ask(leader, { type: "TransferRequest", to: node });
       const answer = this.#ask(node, { type: "SubmitRequest", ...session, command: appending(text) });
