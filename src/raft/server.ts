@@ -297,8 +297,6 @@ export class RaftServer {
     state.log.unload(state.options.loadedLogBytes ?? Infinity, state.lastApplied);
     if (stoodStillMs > 0) maybeWaitForLeader(state);
     if (state.role.name === "leader") {
-      // Its followers have waited all that time. During a backlog each turn is late, and none would send a heartbeat.
-      state.role.heartbeatDueMs -= stoodStillMs;
       readOwnClock(state, state.role);
       return this.#heartbeat();
     }

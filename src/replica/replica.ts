@@ -281,7 +281,13 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#flushedCommitIndex = this.#raft.commitIndex;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
-    this.#dueMs = this.nextWakeMs();
+    this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
+  }
+
+  /** A leader's own work is no standstill. Else its clock would stop during a backlog, and with it its heartbeats. */
+  #workedUpToMs(): number {
+    const nowMs = this.#raft.isLeader ? this.#output.now?.() : undefined;
+    return Math.min(nowMs ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
   }
 
   /**

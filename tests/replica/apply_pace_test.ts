@@ -57,11 +57,12 @@ function leaderWithBacklog(count: number): Fixture {
   return fixture;
 }
 
-Deno.test("a leader does not take the time of its own work for the silence of its followers", () => {
+Deno.test("a leader's clock goes on while it works through a backlog: else a dead follower would count as heard", () => {
   const fixture = leaderWithBacklog(90);
-  for (let turn = 0; turn < 30; turn++) fixture.standStill(0);
-  const { role, lastApplied, commitIndex } = fixture.replica.view();
-  assertEquals([role, lastApplied < commitIndex], ["leader", true]);
+  const beganMs = fixture.replica.view().nowMs;
+  for (let turn = 0; turn < 5; turn++) fixture.standStill(0);
+  const { nowMs, lastApplied, commitIndex } = fixture.replica.view();
+  assertEquals([nowMs - beganMs >= 50, lastApplied < commitIndex], [true, true]);
 });
 
 Deno.test("a leader sends heartbeats while it works through a backlog, though each turn is longer than one", () => {
