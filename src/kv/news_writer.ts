@@ -18,8 +18,9 @@ export class NewsWriter {
     this.#version = version;
   }
 
-  get isFull(): boolean {
-    return this.#changes.length >= NEWS_BYTES;
+  /** A long change goes alone: behind others, the longest one would make more than the wire takes. */
+  hasRoomFor({ pair }: Change): boolean {
+    return this.#count === 0 || this.#changes.length + pair.length <= NEWS_BYTES;
   }
 
   add({ kind, encoding, pair }: Change): void {

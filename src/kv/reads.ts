@@ -7,6 +7,7 @@
 import {
   ByteArena,
   ByteWriter,
+  MAX_VALUE_BYTES,
   type Range,
   type Read,
   READ_ANSWER,
@@ -185,7 +186,7 @@ class RangeAnswers {
       hasMore = limit > 0 && this.#count === limit;
       if (hasMore) break;
       this.#count++;
-      if (this.#pairs.length > this.#answerBytes) {
+      if (!this.#hasRoomFor(pair)) {
         yield finishPart;
         this.#pairs = new ByteWriter(this.#answerBytes + FIRST_PAIRS_BYTES); // so that it need not grow by steps
       }
@@ -193,6 +194,13 @@ class RangeAnswers {
       writePair(this.#pairs, pair, select === "pairs", this.#now);
     }
     yield () => this.#finish(true, hasMore);
+  }
+
+  /** Behind other pairs, the longest value would make an answer longer than the wire takes. */
+  #hasRoomFor({ bytes }: SeenPair): boolean {
+    const { length } = this.#pairs;
+    const isTooLong = this.#range.select === "pairs" && length + bytes.length > MAX_VALUE_BYTES;
+    return length === 0 || (length <= this.#answerBytes && !isTooLong);
   }
 
   /** Completes a READ_ANSWER of packraft whose pairs are already written. */

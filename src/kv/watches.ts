@@ -216,7 +216,7 @@ class StoreWatcher implements Watcher, Subscription {
     let change: Change | undefined = first;
     while (change !== undefined && change.version === first.version) {
       if (this.#concerns(change)) {
-        if (news.isFull || change.kind === DROPPED) return news.finish(true);
+        if (!news.hasRoomFor(change) || change.kind === DROPPED) return news.finish(true);
         news.add(change);
       }
       this.#from = change.next;
