@@ -5,7 +5,7 @@
  * @module
  */
 import type { Configuration } from "../../packraft/mod.ts";
-import { ClientError, nameOf } from "../client/mod.ts";
+import { ClientError, nameOf, OtherClusterError } from "../client/mod.ts";
 import { hasPast, type Log, type NodeOptions, TroubleLog } from "../node/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
@@ -14,15 +14,12 @@ const PAUSE_MS = 500;
 /** How often a waiting node repeats its message. */
 const REMINDER_MS = 30_000;
 /** To ask again does not help with these: a person has to fix something, or wants no more waiting. */
-const LASTING_ERRORS: readonly ClientError["code"][] = [
-  "otherCluster",
-  "unauthenticated",
-  "notPermitted",
-  "clientClosed",
-];
+const LASTING_ERRORS: readonly ClientError["code"][] = ["otherCluster", "unauthenticated", "clientClosed"];
 
 /** What a node needs of a `DraftyClient` to join a cluster. */
 export interface JoiningClient {
+  /** The name of the cluster. */
+  status(options: { readonly timeoutMs: number }): Promise<{ readonly clusterId: string }>;
   /** The members as the leader knows them. */
   members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
   /** The members as any node knows them. */
@@ -47,8 +44,10 @@ export async function membersToJoin(
   const { node, dataDirectory } = options;
   const knowsMembers = hasPast(new DenoFileSystem(), dataDirectory);
   const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
+  const ask = <Answer>(question: () => Promise<Answer>) =>
+    requireOwnCluster(client, options).then(question).catch(passingProblemOf);
   for (;;) {
-    const members = await client.members(ATTEMPT).catch(passingProblemOf);
+    const members = await ask(() => client.members(ATTEMPT));
     if (typeof members !== "string") {
       if (hasMember(members, node)) return members;
       trouble.say("not a member", sentenceOfWaiting(members, options));
@@ -56,7 +55,7 @@ export async function membersToJoin(
       tell(`goes on with what its data directory says: ${members}`);
       return undefined;
     } else {
-      const report = await client.explain(ATTEMPT).catch(passingProblemOf);
+      const report = await ask(() => client.explain(ATTEMPT));
       if (typeof report !== "string" && hasMember(report.configuration, node, "voter")) {
         return report.configuration;
       }
@@ -64,6 +63,16 @@ export async function membersToJoin(
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
+}
+
+/** The client need not know which cluster is meant. With the members of another, the node would take a stranger's ports. */
+async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions): Promise<void> {
+  const { clusterId } = await client.status(ATTEMPT);
+  if (clusterId === config.clusterId) return;
+  throw new OtherClusterError(
+    `the node to join belongs to the cluster "${clusterId}", and this one to "${config.clusterId}" (${config.source}); ` +
+      "join a node of that cluster, or give the configuration of the other",
+  );
 }
 
 function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {

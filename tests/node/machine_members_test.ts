@@ -1,7 +1,7 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
-import { ClientClosedError, DraftyClient } from "../../src/client/mod.ts";
+import { ClientClosedError, DraftyClient, OtherClusterError } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
@@ -108,6 +108,24 @@ testOnLoopback(
     await fixture.startFirst();
     await fixture.start("new", { join, machine: new Counter() });
     assertEquals(decoder.decode((await join.submit("2")).result), "7");
+  },
+);
+
+testOnLoopback(
+  "a node does not join a cluster of another name, though its client would talk to any",
+  async () => {
+    await using fixture = new Fixture();
+    await fixture.startFirst();
+    const config = parseClusterConfig(
+      `[cluster]\nid = "shop"\n[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
+      "shop.toml",
+    );
+    const join = fixture.client;
+    await assertRejects(
+      () => fixture.start("new", { config, join }),
+      OtherClusterError,
+      'this one to "shop" (shop.toml)',
+    );
   },
 );
 
