@@ -14,6 +14,7 @@
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../packraft/mod.ts";
 import { maybeFreshen } from "./ages.ts";
+import { maybeForgetDispute } from "./divergence.ts";
 import {
   becomeProbe,
   becomeSnapshot,
@@ -134,6 +135,7 @@ export function handleInstallSnapshotResponse(
     state.outbox.tellIgnored(from, response.type, `answers a ${neverSent}`);
     return;
   }
+  maybeForgetDispute(state, progress);
   progress.heardMs = state.nowMs;
   const { transfer } = progress;
   if (response.installed) {
