@@ -276,11 +276,15 @@ export class RaftServer {
       configuration: state.configuration,
       committedConfiguration: state.committedConfiguration,
       progress: role.name === "leader" ? role.progress : undefined,
-      levelAt: (node) => levelAt(state, node),
       part: role,
       ageMs: ageMsOf(state),
       nowMs: state.nowMs,
     };
+  }
+
+  /** How many feature levels a leader can count on at a member; undefined if it has yet to answer. */
+  levelAt(node: NodeId): number | undefined {
+    return levelAt(this.#state, node);
   }
 
   #stepTime(clockMs: number, steadyMs: number, stoodStillMs: number): void {

@@ -32,8 +32,6 @@ export interface RaftView {
   readonly committedConfiguration: Configuration;
   /** A leader's followers. */
   readonly progress: ReadonlyMap<NodeId, Readonly<Progress>> | undefined;
-  /** How many feature levels a leader can count on at a member (`raising.ts`). */
-  readonly levelAt: (node: NodeId) => number | undefined;
   /** All that the role consists of. */
   readonly part: Readonly<Role>;
   /** How old the state may be: all writes that were answered before are in it. Undefined if that cannot be told. */

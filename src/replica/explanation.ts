@@ -12,7 +12,7 @@ import {
   type VoteReport,
 } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
-import type { RaftView } from "../raft/mod.ts";
+import type { RaftServer, RaftView } from "../raft/mod.ts";
 import { membersBelow } from "./level_gate.ts";
 import { nodeList } from "./sentences.ts";
 import { startOf } from "./short_text.ts";
@@ -67,9 +67,10 @@ export function explanationOf(
 
 /** What only a leader knows of the others: who was told that its state is wrong, and who holds an upgrade back. */
 export function findingsOf(
-  view: RaftView,
+  raft: RaftServer,
   { programName, levels }: Pick<ReplicatedState, "programName" | "levels">,
 ): string[] {
+  const view = raft.view();
   if (view.progress === undefined) return [];
   const findings: string[] = [];
   for (const [node, { comparison: { toldAt } }] of view.progress) {
@@ -79,7 +80,7 @@ export function findingsOf(
     );
   }
   const level = view.configuration.levels?.length ?? 0;
-  const older = level < levels.length ? membersBelow(level + 1, view) : [];
+  const older = level < levels.length ? membersBelow(level + 1, raft) : [];
   if (older.length > 0) {
     const version = `${programName} ${levels[level]}`;
     findings.push(`it refuses the new commands of ${version} until that version runs on ${nodeList(older)}`);

@@ -6,7 +6,7 @@
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { messageOf, type ReplicatedState } from "../machine/mod.ts";
-import { hasOtherLevels, type NodeId, type RaftServer, type RaftView } from "../raft/mod.ts";
+import { hasOtherLevels, type NodeId, type RaftServer } from "../raft/mod.ts";
 import {
   levelIsRising,
   needsHigherLevel,
@@ -42,7 +42,7 @@ export function refusalOfCommand(
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelIsRising();
   if (neededVersion !== undefined) {
-    const older = membersBelow(level, raft.view());
+    const older = membersBelow(level, raft);
     // If nobody holds the level back, it rises in a moment. A new cluster must not refuse its first commands.
     return older.length === 0 ? levelIsRising() : needsHigherLevel(programName, neededVersion, older);
   }
@@ -52,6 +52,8 @@ export function refusalOfCommand(
 }
 
 /** The members that have said that they do not know a level, or are silent. */
-export function membersBelow(level: number, { configuration, levelAt }: RaftView): NodeId[] {
-  return configuration.members.map(({ id }) => id).filter((id) => (levelAt(id) ?? level) < level);
+export function membersBelow(level: number, raft: RaftServer): NodeId[] {
+  return raft.view().configuration.members.map(({ id }) => id).filter((id) =>
+    (raft.levelAt(id) ?? level) < level
+  );
 }

@@ -121,7 +121,7 @@ export class Requests<Asker> {
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       isDiskFull: this.#options.isDiskFull(),
-      warnings: [...this.#options.hostFacts().warnings, ...findingsOf(view, this.#options.store)],
+      warnings: [...this.#options.hostFacts().warnings, ...findingsOf(this.#raft, this.#options.store)],
       oldestWrite: this.writes.oldest,
       waitingWrites: this.writes.size,
     });

@@ -2,7 +2,6 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponse, encodeMembership } from "../../packraft/mod.ts";
 import { ReplicatedState, type StateMachine } from "../../src/machine/mod.ts";
-import { findingsOf } from "../../src/replica/explanation.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
@@ -67,7 +66,7 @@ Deno.test("a command above the cluster's level is refused, with the version that
   const refusal =
     "notNow: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
-  assertEquals(findingsOf(replica.view(), replica.store), [
+  assertEquals(replica.explanation().warnings, [
     "it refuses the new commands of levelled 0.2.0 until that version runs on node 2",
   ]);
   hear(1);

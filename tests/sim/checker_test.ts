@@ -61,7 +61,6 @@ function viewOf(
       spanOfBytes: (from) => ({ upTo: from, bytes: 0 }),
     },
     progress: undefined,
-    levelAt: () => 0,
     configuration: beginningOf(3),
     committedConfiguration: beginningOf(3),
     part: {
