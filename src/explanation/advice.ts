@@ -32,11 +32,10 @@ export type ClusterAdviser = (notice: ClusterNotice) => string | undefined;
 
 export function plainAdviceOf(notice: ClusterNotice): string {
   switch (notice.code) {
-    case "learnerNotBegun":
-      return `start it${
-        notice.machine === undefined ? "" : ` with the state machine "${notice.machine}"`
-      }, ` +
-        `and let it join at ${notice.joinAt}`;
+    case "learnerNotBegun": {
+      const how = notice.machine === undefined ? "" : ` with the state machine "${notice.machine}"`;
+      return `start it${how}, and let it join at ${notice.joinAt}`;
+    }
     case "notMember":
       return "register it to make it one";
     case "membersMoved":

@@ -47,8 +47,8 @@ export interface ServingOptions extends NodeOptions {
   /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
   readonly adviseOnCluster?: ClusterAdviser;
   /**
-   * A `DraftyClient` of the running cluster that this node joins. The start waits until the node is registered there; close the
-   * client to give up. Give it at every start: a node with data does not wait for a cluster that does not answer.
+   * A `DraftyClient` of the running cluster that this node joins. The start waits until the node is registered there;
+   * close the client to give up. Give it at every start: a node with data does not wait for a silent cluster.
    */
   readonly join?: JoiningClient | undefined;
 }
