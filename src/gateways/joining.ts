@@ -22,7 +22,7 @@ export interface JoiningClient {
   status(options: { readonly timeoutMs: number }): Promise<{ readonly clusterId: string }>;
   /** The members as the leader knows them. */
   members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
-  /** The members as any node knows them. */
+  /** The members as the node that answers knows them, whether it leads or not. */
   explain(options: { readonly timeoutMs: number }): Promise<{ readonly configuration: Configuration }>;
 }
 

@@ -4,7 +4,8 @@
  * @module
  */
 import { memberOf } from "./configurations.ts";
-import { newProgress } from "./progress.ts";
+import { maybeForgetDispute } from "./divergence.ts";
+import { newProgress, type Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
@@ -39,4 +40,10 @@ export function beginAnew(state: ServerState, leader: Leader, node: NodeId): voi
 export function isHeard(state: ServerState, leader: Leader, node: NodeId): boolean {
   const heardMs = leader.progress.get(node)?.heardMs ?? -Infinity;
   return state.nowMs - heardMs <= state.options.electionTimeoutMs.max;
+}
+
+/** A follower has answered. */
+export function noteHeard(state: ServerState, progress: Progress): void {
+  maybeForgetDispute(state, progress); // first: it asks how long the follower was silent
+  progress.heardMs = state.nowMs;
 }

@@ -7,8 +7,9 @@
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../packraft/mod.ts";
 import { noteCurrent, noteReading, ownClockMs } from "./ages.ts";
 import { maybeLeave, maybeNoteRemoved } from "./departures.ts";
-import { compareStates, hashAnswer, maybeForgetDispute, noteDivergence } from "./divergence.ts";
+import { compareStates, hashAnswer, noteDivergence } from "./divergence.ts";
 import { lastIndexAfter } from "./entry_span.ts";
+import { noteHeard } from "./followers.ts";
 import { NO_ROUND } from "./heartbeats.ts";
 import { maybePromote } from "./learners.ts";
 import { maybeNoteForgetful } from "./lives.ts";
@@ -115,8 +116,7 @@ export function handleAppendEntriesResponse(
     return;
   }
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
-  maybeForgetDispute(state, progress);
-  progress.heardMs = state.nowMs;
+  noteHeard(state, progress);
   progress.readRound = Math.max(progress.readRound, response.readRound);
   noteReading(state.role, progress.readings, response.clockMs);
   compareStates(state, state.role, from, response);

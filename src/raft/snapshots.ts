@@ -14,7 +14,7 @@
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../packraft/mod.ts";
 import { maybeFreshen } from "./ages.ts";
-import { maybeForgetDispute } from "./divergence.ts";
+import { noteHeard } from "./followers.ts";
 import {
   becomeProbe,
   becomeSnapshot,
@@ -135,8 +135,7 @@ export function handleInstallSnapshotResponse(
     state.outbox.tellIgnored(from, response.type, `answers a ${neverSent}`);
     return;
   }
-  maybeForgetDispute(state, progress);
-  progress.heardMs = state.nowMs;
+  noteHeard(state, progress);
   const { transfer } = progress;
   if (response.installed) {
     maybeAdvance(progress, response.lastIncludedIndex);

@@ -209,9 +209,9 @@ export function needsHigherLevel(
   neededVersion: string,
   older: readonly NodeId[],
 ): ClientResponse {
-  const message = `not every member knows this command yet: start ${
-    nodeList(older)
-  } with ${program} ${neededVersion} or later`;
+  const whom = nodeList(older);
+  const message =
+    `not every member knows this command yet: start ${whom} with ${program} ${neededVersion} or later`;
   return error("notNow", "notDone", 0, message, "levelTooLow");
 }
 

@@ -1,6 +1,7 @@
 /** A node with its console on its own terminal, which `script` (util-linux) provides. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { TlsFiles } from "../../bench/tls_files.ts";
+import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { killAll, processTree } from "../../src/cli/process_tree.ts";
 import { commandOf } from "../../src/cli/self.ts";
@@ -10,6 +11,8 @@ import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
+/** The log of a new node. A feature level takes an entry. */
+const FIRST_ENTRIES = FEATURE_LEVELS.length === 0 ? /2 entries: 2 on disk/ : /3 entries: 3 on disk/;
 const PATIENCE_MS = 20_000;
 const hasScript = isAllowed && await isThere("script");
 const sentence = named(hasScript || !isAllowed ? "" : " (ignored: needs script, of util-linux)");
@@ -100,7 +103,7 @@ Deno.test({
     await using terminal = new NodeTerminal();
     await terminal.until(/\[node 1:leader:1\] cmd: /);
     await terminal.type("log_length\r");
-    await terminal.until(/(\d) entries: \1 on disk/);
+    await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
     assertEquals(await terminal.ended(), 0);
     await terminal.until(/node 1 ends: stopped/);
@@ -116,7 +119,7 @@ Deno.test({
     await terminal.type("\x1a");
     await terminal.until(/the node serves on; Ctrl-D closes this console/);
     await terminal.type("log_length\r");
-    await terminal.until(/(\d) entries: \1 on disk/);
+    await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
     assertEquals(await terminal.ended(), 0);
   },

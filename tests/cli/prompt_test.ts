@@ -6,7 +6,6 @@ import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
 import { main } from "../../src/cli/main.ts";
 import { nameOf } from "../../src/client/mod.ts";
-import { VERSION } from "../../src/version.ts";
 import { errorResponse, FakeServer, type Handler } from "../client/fake_server.ts";
 import { type Captured, permitted, runWith, SILENT_IO } from "./capture.ts";
 import { answerOf, report } from "../explanation/node_reports.ts";
@@ -336,7 +335,7 @@ promptTest("docs/prompt.md shows a session as it is", async (server, cluster) =>
   const [started, greeting = "", connected = "", ...lines] = shownInDocument()[0] ?? [];
   assertEquals(started, "$ drafty client");
   const { terminal, ended } = await prompt(server);
-  assertStringIncludes(terminal.shown, greeting.replace(/\d+\.\d+\.\d+/, VERSION));
+  assertStringIncludes(terminal.shown, greeting);
   assertStringIncludes(terminal.shown, connected);
   for (const line of lines) {
     const [, typed] = /^drafty> (.*)/.exec(line) ?? [];

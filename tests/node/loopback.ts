@@ -85,13 +85,9 @@ async function readSome(connection: Deno.Conn, buffer: Uint8Array): Promise<numb
 }
 
 /** Waits until `isSo`, or fails. Returns as soon as it is, so the limit can be generous. */
-export async function until(
-  isSo: () => boolean | Promise<boolean>,
-  what: string,
-  limitMs = 30_000,
-): Promise<void> {
+export async function until(isSo: () => boolean, what: string, limitMs = 30_000): Promise<void> {
   const startMs = performance.now();
-  while (!await isSo()) {
+  while (!isSo()) {
     if (performance.now() - startMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
     await pause(5);
   }

@@ -7,6 +7,7 @@ import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 
@@ -39,8 +40,8 @@ class Fixture implements AsyncDisposable {
     return (await this.client.members()).members.find(({ id }) => id === 2)?.role;
   }
 
-  untilNewVotes(): Promise<void> {
-    return until(async () => await this.roleOfNew() === "voter", "node 2 to get its vote");
+  async untilNewVotes(): Promise<void> {
+    await eventually("node 2 to get its vote", 30_000, async () => await this.roleOfNew() === "voter");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -81,7 +82,7 @@ testOnLoopback(
     await fixture.untilNewVotes();
     assertEquals(decoder.decode((await client.submit("2")).result), "7");
     await until(() => decoder.decode(machine.query()[0]) === "7", "node 2 to count");
-    await until(async () => (await warnings()).length === 0, "the warning to end");
+    await eventually("the warning to end", 30_000, async () => (await warnings()).length === 0);
   },
 );
 

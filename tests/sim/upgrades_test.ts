@@ -32,12 +32,15 @@ class Upgrading {
   readonly world: World;
   readonly #levels = new Map<NodeId, readonly string[]>();
   readonly #end: End;
+  readonly #maxAttempts: number;
   #sequence = 0;
 
   constructor(seed: number, end: End) {
     this.#end = end;
     const hooks = (node: NodeId) => ({ makeStore: () => storeOf(this.#levels.get(node) ?? OLD) });
     const settings = settingsOf(seed, { nodes: 3, spares: 0, clients: 3, faults: {} });
+    // Seed 2 loses a fifth of all messages. Few leaders last there, and it takes luck that a certain one does.
+    this.#maxAttempts = settings.network.loss > 0.2 ? 1_000 : 100;
     this.world = new World({ seed, settings, mutant: { name: "", summary: "", origin: "", hooks } });
     this.world.setRestarts(false);
     for (let client = 0; client < settings.clients; client++) this.world.addClient().start();
@@ -56,8 +59,7 @@ class Upgrading {
   /** Lets `node` lead, and sends it the new version's command. Returns "done", or the reason of the refusal. */
   appendUnder(node: NodeId, text: string): string {
     const session = { clientId: new Uint8Array(16).fill(9), sequence: ++this.#sequence, answeredUpTo: 0 };
-    // Seed 2 loses a fifth of all messages. Few leaders last there, and it takes luck that this one does.
-    for (let attempt = 0; attempt < 1_000; attempt++) {
+    for (let attempt = 0; attempt < this.#maxAttempts; attempt++) {
       const leader = this.world.leader();
       if (leader !== 0 && leader !== node) this.#ask(leader, { type: "TransferRequest", to: node });
       const answer = this.#ask(node, { type: "SubmitRequest", ...session, command: appending(text) });
