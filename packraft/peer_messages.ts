@@ -151,6 +151,9 @@ export type RejoinRequest = {
   readonly term: number;
   /** Drawn at random when the node started: the number of its question, and of the life that is to begin with it. */
   readonly round: number;
+  /** The `term` and `readRound` of the receiver's last answer to this round, or 0: they show that it still asks. */
+  readonly answerTerm: number;
+  readonly readRound: number;
 };
 
 /** The answer to a {@linkcode RejoinRequest}: what a node needs to know before it begins anew. */
@@ -169,6 +172,8 @@ export type RejoinResponse = {
   readonly life: number;
   /** The sender leads, and another life of the node was heard from just now: two directories run under one id. */
   readonly isElsewhere: boolean;
+  /** The sender's newest round of heartbeats if it leads, else 0. The next request repeats it. */
+  readonly readRound: number;
   /** The newest entry that the sender knows to be committed. */
   readonly commitIndex: number;
   readonly commitTerm: number;
@@ -309,6 +314,8 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
     schema: record({
       term: varint,
       round: varint,
+      answerTerm: varint,
+      readRound: varint,
     }),
   },
   RejoinResponse: {
@@ -320,6 +327,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       isAdmitted: bool,
       life: varint,
       isElsewhere: bool,
+      readRound: varint,
       commitIndex: varint,
       commitTerm: varint,
       lastLogIndex: varint,

@@ -8,7 +8,13 @@
  *
  * @module
  */
-import type { AppendEntriesRequest, InstallSnapshotRequest, PeerMessage } from "../../packraft/mod.ts";
+import type {
+  AppendEntriesRequest,
+  InstallSnapshotRequest,
+  PeerMessage,
+  RejoinResponse,
+} from "../../packraft/mod.ts";
+import { memberOf } from "./configurations.ts";
 import { lastIndexOf } from "./entry_span.ts";
 import type { RaftOptions } from "./options.ts";
 import type { MembershipCodec, NodeId } from "./types.ts";
@@ -38,16 +44,24 @@ export function malformationOf(
     case "LeadershipRequest":
     case "ReadIndexRequest":
       return message.term === 0 ? "nobody leads term 0" : undefined;
+    case "RejoinResponse":
+      return malformationOfAdmission(message, id);
     case "PreVoteResponse":
     case "RequestVoteResponse":
     case "AppendEntriesResponse":
     case "InstallSnapshotResponse":
     case "ReadIndexResponse":
     case "RejoinRequest":
-    case "RejoinResponse":
     case "LifeNotice":
       return undefined;
   }
+}
+
+/** A server keeps its life on its disk. With a later one than the log has, nobody would ever count what it says. */
+function malformationOfAdmission(response: RejoinResponse, id: NodeId): string | undefined {
+  const { isAdmitted, life, configurations } = response;
+  if (!isAdmitted || configurations.some((one) => memberOf(one, id)?.life === life)) return undefined;
+  return `life ${life} is not the one that its members give this node`;
 }
 
 function malformationOfChunk(request: InstallSnapshotRequest): string | undefined {

@@ -1,28 +1,36 @@
 /**
  * What a leader does when a member asks to begin a new life (`rejoin.ts`): it notes that in the log.
  *
+ * That shuts the member's present life out at once. So the leader must not act on a question that the network has
+ * delayed, and that nobody asks any more: the member may be whole, and the only one left to make a majority. Each answer
+ * names the leader's term and its round of heartbeats, and the next question repeats both. So the leader knows after
+ * which moment a question was asked.
+ *
  * @module
  */
 import { memberOf } from "./configurations.ts";
 import { knowsLevels } from "./feature_levels.ts";
 import { beginAnew, isHeard } from "./followers.ts";
 import { appendMembers, whyNotYet } from "./membership.ts";
+import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { NodeId } from "./types.ts";
+import type { NodeId, RejoinRequest } from "./types.ts";
 
 /**
  * A member that may have forgotten something asks to begin a new life. The leader notes that in the log, with the round
  * of the question. From now on it counts nothing of the member's earlier life, so a majority without the member has to
  * commit the entry.
  */
-export function maybeBeginLife(state: ServerState, node: NodeId, round: number): void {
+export function maybeBeginLife(state: ServerState, node: NodeId, request: RejoinRequest): void {
+  const { round } = request;
   if (state.role.name !== "leader" || isElsewhere(state, node, round) || !knowsLevels(state, node)) return;
+  if (!state.rules.isQuestionHeeded(isStillAsked(state, state.role, node, request))) return;
   const member = memberOf(state.configuration, node);
   if (member === undefined || member.admission === round || whyNotYet(state, state.role) !== undefined) {
     return;
   }
-  // With two voters, the other one alone is no majority, so the entry could never be committed. If the question is an
-  // old one, the entry would shut out for ever a member that is whole.
+  // With two voters, the other one alone is no majority, so the entry could never be committed. It would shut out for
+  // ever a member whose directory may yet come back.
   if (state.voters.includes(node) && state.voters.length - 1 < state.quorum) return;
   const { members } = state.configuration;
   const life = state.log.lastIndex + 1;
@@ -32,6 +40,18 @@ export function maybeBeginLife(state: ServerState, node: NodeId, round: number):
     members.map((each) => each.id === node ? { ...each, life, admission: round } : each),
   );
   beginAnew(state, state.role, node);
+}
+
+/** Whether the question was asked after the present life of `node` began, and after its last word to this leader. */
+function isStillAsked(
+  state: ServerState,
+  leader: Leader,
+  node: NodeId,
+  { answerTerm, readRound }: RejoinRequest,
+): boolean {
+  const progress = leader.progress.get(node);
+  if (progress === undefined || answerTerm !== state.currentTerm) return false;
+  return readRound >= progress.sinceRound && readRound > progress.readRound;
 }
 
 /** Whether a committed entry says that `node` begins a life with this round. */

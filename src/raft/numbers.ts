@@ -80,6 +80,7 @@ export function absurdityOf(own: OwnNumbers, message: PeerMessage): string | und
         if (problem !== undefined) return problem;
       }
       return countProblem(own, "round", message.round) ?? indexProblem(own, "life", message.life) ??
+        countProblem(own, "readRound", message.readRound) ??
         indexProblem(own, "commitIndex", message.commitIndex) ??
         indexProblem(own, "lastLogIndex", message.lastLogIndex) ??
         termProblem(own, "lastLogTerm", message.lastLogTerm);

@@ -42,7 +42,6 @@
  *
  * @module
  */
-import type { RejoinRequest, RejoinResponse } from "../../packraft/mod.ts";
 import { isOutdated } from "./feature_levels.ts";
 import { isNewer, memberOf, votersOf } from "./configurations.ts";
 import { maybeAcceptFiles } from "./moved_cluster.ts";
@@ -60,7 +59,7 @@ import {
 import type { Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeFollower } from "./transitions.ts";
-import type { Configuration, NodeId, PeerMessage } from "./types.ts";
+import type { Configuration, NodeId, PeerMessage, RejoinRequest, RejoinResponse } from "./types.ts";
 
 /** A cluster has a few members, and anyone may claim to be one. */
 const MAX_HEARD = 16;
@@ -88,7 +87,11 @@ export function askAgain(state: ServerState): void {
   if (silent.length > 0) tellOnce(state, role, { kind: "rejoinAsks", recall: role.recall, silent });
   role.askDueMs = state.nowMs + state.options.heartbeatMs;
   for (const to of new Set([...asked, ...role.heard])) {
-    state.outbox.send({ to, message: { type: "RejoinRequest", term: state.currentTerm, round: role.round } });
+    const { term: answerTerm = 0, readRound = 0 } = role.answers.get(to) ?? {};
+    state.outbox.send({
+      to,
+      message: { type: "RejoinRequest", term: state.currentTerm, round: role.round, answerTerm, readRound },
+    });
   }
   maybeRejoin(state, role); // a lone server has nobody whose answer would do
 }
@@ -122,8 +125,9 @@ function strangersHeard(state: ServerState, role: Rejoining): NodeId[] {
 // ------------------------------------------------------------------------------------ who is asked
 
 /** Answers a server that has to ask, and lets it begin anew if this one leads. The term goes out when it is durable. */
-export function handleRejoinRequest(state: ServerState, from: NodeId, { round }: RejoinRequest): void {
-  maybeBeginLife(state, from, round);
+export function handleRejoinRequest(state: ServerState, from: NodeId, request: RejoinRequest): void {
+  const { round } = request;
+  maybeBeginLife(state, from, request);
   if (state.role.name === "rejoining") noteHeard(state.role, from);
   const { commitIndex, committedConfiguration, role, log } = state;
   const index = Math.max(log.base.index, Math.min(log.durableIndex, log.lastIndex));
@@ -138,6 +142,7 @@ export function handleRejoinRequest(state: ServerState, from: NodeId, { round }:
       isAdmitted: isNewLife(state, from, round),
       life: memberOf(committedConfiguration, from)?.life ?? 0,
       isElsewhere: isElsewhere(state, from, round),
+      readRound: role.name === "leader" ? role.reads.round : 0,
       commitIndex,
       commitTerm: state.log.termAt(commitIndex) ?? 0,
       lastLogIndex: durable.index,

@@ -131,7 +131,7 @@ export interface Rejoining {
 export interface RejoinAnswer extends
   Pick<
     RejoinResponse,
-    "recall" | "term" | "life" | "commitIndex" | "commitTerm" | "lastLogIndex" | "lastLogTerm"
+    "recall" | "term" | "readRound" | "life" | "commitIndex" | "commitTerm" | "lastLogIndex" | "lastLogTerm"
   > {
   /** The life of the one that answers; `life` is that of the one that asks. */
   readonly ownLife: number;

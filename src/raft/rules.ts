@@ -67,6 +67,7 @@ export interface Rules {
   trustsState(agreesUpTo: number, life: number): boolean;
   isBackedByMajority(agreeing: number, quorum: number): boolean;
   isVerdictForThis(ownHash: number | undefined, wrongHash: number): boolean;
+  isQuestionHeeded(isStillAsked: boolean): boolean;
   mayBegin(admission: number, round: number): boolean;
   mayBeNew(isVouchedFor: boolean, isToldOfPast: boolean): boolean;
   asksBeforeStanding(): boolean;
@@ -219,6 +220,9 @@ export const RAFT_RULES: Rules = {
 
   /** A follower stops for the state that was judged, and not for one that it has made since. */
   isVerdictForThis: (ownHash, wrongHash) => ownHash === wrongHash,
+
+  /** A question that nobody asks any more ends no life (`new_lives.ts`). */
+  isQuestionHeeded: (isStillAsked) => isStillAsked,
 
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,

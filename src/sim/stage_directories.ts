@@ -70,7 +70,10 @@ export class StageDirectories {
     const nowhere = { host: "", peerPort: 0, addressIndex: 0 };
     const speaker = { from: node, life: 0, wallMs: 0, level: FEATURE_LEVELS.length, luid: "elsewhere" };
     const envelope = { clusterId: "sim", clusterUid: "", to, ...speaker, ...nowhere };
-    const message = { type: "RejoinRequest", term: 0, round } as const;
+    // As if it had just heard an answer: nobody listens at its address.
+    const { currentTerm: answerTerm = 0, part } = this.#world.machine(to).view() ?? {};
+    const readRound = part?.name === "leader" ? part.reads.round : 0;
+    const message = { type: "RejoinRequest", term: 0, round, answerTerm, readRound } as const;
     const elsewhere = this.#world.process(`node ${node} elsewhere`, { end: node });
     const stream = this.#world.streams.openLoosely(elsewhere, this.#world.machine(to).port);
     stream.way?.carry(encodePacket({ family: "peer", envelope, message }));

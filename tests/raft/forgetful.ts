@@ -106,7 +106,16 @@ export class Forgetful {
   }
 
   /** The leader `from` of `term` has noted that it begins a new life with the entry at `life`. */
-  beginLife(from: number, term: number, life: number, ...configurations: Configuration[]): PeerMessage[] {
+  beginLife(from: number, term: number, life: number, committed = membersOf([1, 2, 3])): PeerMessage[] {
+    const configurations = [withLife(committed, life)];
     return this.answer(from, term, "whole", { isAdmitted: true, life, configurations });
   }
+}
+
+/** These members, of whom node 1 is in this life. */
+export function withLife(configuration: Configuration, life: number): Configuration {
+  return {
+    ...configuration,
+    members: configuration.members.map((one) => one.id === 1 ? { ...one, life } : one),
+  };
 }

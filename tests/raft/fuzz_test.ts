@@ -90,7 +90,13 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     confirmed: fc.boolean(),
     readIndex: number,
   }),
-  fc.record({ type: fc.constant("RejoinRequest" as const), term: number, round: number }),
+  fc.record({
+    type: fc.constant("RejoinRequest" as const),
+    term: number,
+    round: number,
+    answerTerm: number,
+    readRound: number,
+  }),
   fc.record({
     type: fc.constant("RejoinResponse" as const),
     term: number,
@@ -99,6 +105,7 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     isAdmitted: fc.boolean(),
     life: number,
     isElsewhere: fc.boolean(),
+    readRound: number,
     commitIndex: number,
     commitTerm: number,
     lastLogIndex: number,

@@ -1,6 +1,6 @@
 /** The lives of a node: how one begins, and what an earlier one counts for (src/raft/lives.ts, new_lives.ts). */
 import { assert, assertEquals } from "@std/assert";
-import type { Member, NodeId, PeerMessage } from "../../src/raft/mod.ts";
+import type { Member, NodeId, PeerMessage, RejoinRequest } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import {
   acknowledge,
@@ -17,6 +17,7 @@ import {
   eventsOf,
   noop,
   preVoteRequest,
+  rejoinRequest,
   sentOf,
   voteResponse,
 } from "./messages.ts";
@@ -27,21 +28,35 @@ const ROUND = 77;
 /** A leader of term 2 that has heard nothing of node 3 for longer than an election timeout. */
 function leaderWithoutThree(): TestServer {
   const leader = settledLeaderOf(VOTERS, 2);
+  waitWithoutThree(leader);
+  assertEquals([leader.view.role, leader.view.lastLogIndex], ["leader", 1]);
+  return leader;
+}
+
+function waitWithoutThree(leader: TestServer): void {
   for (let passedMs = 0; passedMs <= ELECTION_MAX_MS; passedMs += HEARTBEAT_MS) {
     leader.wait(HEARTBEAT_MS);
     leader.settle();
     acknowledge(leader, 2);
   }
-  assertEquals([leader.view.role, leader.view.lastLogIndex], ["leader", 1]);
-  return leader;
 }
 
-/** What a node is told when it asks to begin anew. */
-function askedBy(leader: TestServer, round: number, from: NodeId = 3) {
-  const ready = leader.receiveDurably(from, { type: "RejoinRequest", term: 0, round });
+function answerTo(leader: TestServer, question: RejoinRequest, from: NodeId = 3) {
+  const ready = leader.receiveDurably(from, question);
   const [answer] = sentOf(ready, "RejoinResponse");
   assert(answer?.message !== undefined);
   return { ready, answer: answer.message };
+}
+
+/** What a node asks when it has just heard the answer to its first question. */
+function secondQuestion(leader: TestServer, round: number, from: NodeId = 3): RejoinRequest {
+  const { term, readRound } = answerTo(leader, rejoinRequest({ term: 0, round }), from).answer;
+  return rejoinRequest({ term: 0, round, answerTerm: term, readRound });
+}
+
+/** What a node is told when it asks to begin anew, and goes on asking. */
+function askedBy(leader: TestServer, round: number, from: NodeId = 3) {
+  return answerTo(leader, secondQuestion(leader, round, from), from);
 }
 
 function memberOf(server: TestServer, node: NodeId): Member | undefined {
@@ -72,6 +87,34 @@ Deno.test("a member that asks to begin anew is noted in the log, and told so whe
   const { isAdmitted, life, term } = askedBy(leader, ROUND).answer;
   assertEquals([isAdmitted, life, term], [true, 2, 2]);
   assertEquals(leader.view.lastLogIndex, 2, "asking again changes nothing");
+});
+
+Deno.test("a question that repeats no answer of this leader begins no life: nobody may be asking it any more", () => {
+  const leader = leaderWithoutThree();
+  const question = secondQuestion(leader, ROUND);
+  assertEquals(leader.view.lastLogIndex, 1, "the first question");
+  answerTo(leader, { ...question, answerTerm: 1 });
+  assertEquals(leader.view.lastLogIndex, 1, "one that repeats the answer of an earlier leader");
+  answerTo(leader, question);
+  assertEquals(memberOf(leader, 3)?.admission, ROUND);
+});
+
+Deno.test("nor does a question from before the last word of the present life", () => {
+  const leader = leaderWithoutThree();
+  const late = secondQuestion(leader, ROUND);
+  acknowledge(leader, 3);
+  waitWithoutThree(leader);
+  assertEquals([answerTo(leader, late).answer.isElsewhere, leader.view.lastLogIndex], [false, 1]);
+  askedBy(leader, ROUND);
+  assertEquals(memberOf(leader, 3)?.admission, ROUND, "the same question, asked now");
+});
+
+Deno.test("nor does a question from before that life began, though the life has said nothing yet", () => {
+  const leader = leaderWithoutThree();
+  const late = secondQuestion(leader, ROUND);
+  askedBy(leader, ROUND + 1);
+  waitWithoutThree(leader);
+  assertEquals([answerTo(leader, late).answer.life, leader.view.lastLogIndex], [2, 2]);
 });
 
 Deno.test("what it acknowledged before does not help to commit that", () => {

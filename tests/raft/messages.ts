@@ -9,6 +9,7 @@ import type {
   AppendEntriesResponse,
   PreVoteRequest,
   PreVoteResponse,
+  RejoinRequest,
   RejoinResponse,
   RequestVoteRequest,
   RequestVoteResponse,
@@ -110,6 +111,13 @@ function answerOf(term: number, requestTerm: number, refusal: VoteRefusal) {
   return { term, requestTerm, voteGranted: refusal === "none", refusal, configurationIndex: 0 };
 }
 
+/** The question of a node that has heard no answer yet, unless `fields` say more. */
+export function rejoinRequest(
+  fields: Partial<Omit<RejoinRequest, "type">> & { term: number; round: number },
+): RejoinRequest {
+  return { type: "RejoinRequest", answerTerm: 0, readRound: 0, ...fields };
+}
+
 /** The answer of a node that remembers everything and knows no other members, unless `fields` say more. */
 export function rejoinResponse(
   fields: Partial<Omit<RejoinResponse, "type">> & { term: number; round: number },
@@ -120,6 +128,7 @@ export function rejoinResponse(
     isAdmitted: false,
     life: 0,
     isElsewhere: false,
+    readRound: 0,
     commitIndex: 0,
     commitTerm: 0,
     lastLogIndex: 0,

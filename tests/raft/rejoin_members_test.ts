@@ -2,10 +2,18 @@
 import { assertEquals } from "@std/assert";
 import type { Configuration, Recall } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
-import { Forgetful } from "./forgetful.ts";
+import { Forgetful, withLife } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
 import { deregister, membersAt, membersEntry, register, shown } from "./members.ts";
-import { appendRequest, logOf, noop, rejoinResponse, sentOf, voteRequest } from "./messages.ts";
+import {
+  appendRequest,
+  logOf,
+  noop,
+  rejoinRequest,
+  rejoinResponse,
+  sentOf,
+  voteRequest,
+} from "./messages.ts";
 
 Deno.test("whoever answers says who the members are, committed and not, with the address of each", () => {
   const server = new TestServer(1, [1, 2, 3], {
@@ -15,7 +23,7 @@ Deno.test("whoever answers says who the members are, committed and not, with the
   const request = appendRequest({ term: 1, prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 2 });
   server.receiveDurably(2, request);
   const answers = () =>
-    sentOf(server.receiveDurably(9, { type: "RejoinRequest", term: 0, round: 5 }), "RejoinResponse")
+    sentOf(server.receiveDurably(9, rejoinRequest({ term: 0, round: 5 })), "RejoinResponse")
       .map(({ message }) => message.configurations);
   assertEquals(answers(), [[membersAt(2, 1, [1, 2, 3], [4]), membersAt(3, 1, [1, 2, 3, 4])]]);
   server.receiveDurably(2, { ...request, leaderCommit: 3 });
@@ -34,14 +42,14 @@ Deno.test("it asks the voters of the newest configuration that it is told of, an
   assertEquals(node.asks(), [2, 4]);
   node.beginLife(4, 6, 8, membersAt(5, 2, [1, 2, 4]));
   assertEquals([node.view.role, node.view.currentTerm], ["follower", 6]);
-  assertEquals(node.view.configuration, membersAt(5, 2, [1, 2, 4]), "and it is in force");
+  assertEquals(node.view.configuration, withLife(membersAt(5, 2, [1, 2, 4]), 8), "and it is in force");
 });
 
 Deno.test("what a node of another cluster told it is not in force when a leader lets it begin", () => {
   const node = new Forgetful("new");
   tells(node, 3, { ...membersAt(499, 1_000, [1, 2, 3]), clusterUid: "of another cluster" });
   node.beginLife(2, 4, 8, membersAt(8, 4, [1, 2, 3]));
-  assertEquals(node.view.configuration, membersAt(8, 4, [1, 2, 3]));
+  assertEquals(node.view.configuration, withLife(membersAt(8, 4, [1, 2, 3]), 8));
 });
 
 Deno.test("as long as nodes of two clusters answer, it neither goes on by itself nor gives up", () => {
@@ -105,11 +113,7 @@ Deno.test("one that is no member waits, and goes on when it is registered", () =
   const node = new Forgetful("new");
   for (const from of [2, 3, 4]) tells(node, from, membersAt(5, 2, [2, 3, 4]));
   assertEquals(node.view.role, "rejoining");
-  node.answer(3, 4, "whole", {
-    isAdmitted: true,
-    life: 10,
-    configurations: [membersAt(9, 2, [2, 3, 4], [1])],
-  });
+  node.beginLife(3, 4, 10, membersAt(9, 2, [2, 3, 4], [1]));
   const { role, configuration, votedFor } = node.view;
   assertEquals([role, shown(configuration), votedFor], ["follower", "1? 2 3 4", 3]);
 });
@@ -188,7 +192,7 @@ function besideLearner(...[recall, fields]: [Recall, Parameters<Forgetful["answe
     members: members.map((one) => one.id === 2 ? { ...one, admission: 77 } : one),
   };
   const node = new Forgetful("copied", { configuration, entries: logOf(1, 1) });
-  node.receive(2, { type: "RejoinRequest", term: 0, round: 5 });
+  node.receive(2, rejoinRequest({ term: 0, round: 5 }));
   node.wait(20 * ELECTION_MAX_MS);
   assertEquals(node.events.map(({ kind }) => kind), ["rejoinAsks"], "its own learner is no stranger");
   assertEquals([node.asks(), node.view.role], [[2], "rejoining"]);

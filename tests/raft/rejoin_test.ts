@@ -1,13 +1,14 @@
 /** A server that may have forgotten something (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
 import type { RaftEvent } from "../../src/raft/mod.ts";
-import { Forgetful, type ForgetfulOptions } from "./forgetful.ts";
+import { Forgetful, type ForgetfulOptions, withLife } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
 import {
   appendRequest,
   logOf,
   noop,
   preVoteRequest,
+  rejoinRequest,
   rejoinResponse,
   sentOf,
   voteRequest,
@@ -28,6 +29,18 @@ function toldOf<Kind extends RaftEvent["kind"]>(kind: Kind, node: Forgetful, ans
   }
   return told;
 }
+
+Deno.test("each question repeats the last answer of the node that it goes to, so a leader sees that it is new", () => {
+  const node = new Forgetful("lost");
+  node.answer(2, 4, "whole", { readRound: 8 });
+  node.answer(2, 5, "whole", { readRound: 3 });
+  const { round } = node;
+  node.wait(HEARTBEAT_MS);
+  assertEquals(node.sent, [
+    { to: 2, message: rejoinRequest({ term: 0, round, answerTerm: 5, readRound: 3 }) },
+    { to: 3, message: rejoinRequest({ term: 0, round }) },
+  ]);
+});
 
 Deno.test("a node that may have forgotten something takes part in nothing, and asks the others", () => {
   for (const recall of ["new", "lost", "copied"] as const) {
@@ -69,10 +82,20 @@ Deno.test("a term that its disk knows of is not gone back from, and nobody gets 
 
 Deno.test("an answer to another question, that it may begin or not, says nothing to this one", () => {
   const node = new Forgetful("lost");
+  const configurations = [withLife(membersOf([1, 2, 3]), 3)];
   for (const round of [0, 1, node.round - 1, node.round + 1]) {
-    node.receive(2, rejoinResponse({ term: 5, round, isAdmitted: true, life: 3 }));
+    node.receive(2, rejoinResponse({ term: 5, round, isAdmitted: true, life: 3, configurations }));
   }
   assertEquals(node.view.role, "rejoining");
+});
+
+Deno.test("it does not begin a life that the members in the same answer do not give it, and takes the next answer", () => {
+  const node = new Forgetful("lost");
+  const configurations = [withLife(membersOf([1, 2, 3]), 3)];
+  node.answer(2, 5, "whole", { isAdmitted: true, life: 2 ** 20 + 3, configurations });
+  assertEquals([node.view.role, node.persisted], ["rejoining", []]);
+  node.beginLife(2, 5, 3);
+  assertEquals([node.view.role, node.view.life], ["follower", 3]);
 });
 
 // ----------------------------------------------------------------------------------- a new cluster
@@ -174,7 +197,7 @@ Deno.test("a node alone that is spoken to has members that it has forgotten: it 
 Deno.test("a node alone that waits because it is spoken to says once who speaks", () => {
   for (const recall of ["new", "lost", "copied"] as const) {
     const node = new Forgetful(recall, { voters: [1] });
-    node.receive(2, { type: "RejoinRequest", term: 4, round: 7 });
+    node.receive(2, rejoinRequest({ term: 4, round: 7 }));
     const told = toldOf("notAlone", node, () => node.answer(2, 4, "lost"));
     assertEquals([node.view.role, told], ["rejoining", [{ kind: "notAlone", recall, by: [2] }]]);
   }
@@ -182,7 +205,7 @@ Deno.test("a node alone that waits because it is spoken to says once who speaks"
 
 Deno.test("a node alone does not tell of a node that has just spoken, and may still answer", () => {
   const node = new Forgetful("new", { voters: [1] });
-  node.receive(2, { type: "RejoinRequest", term: 4, round: 7 });
+  node.receive(2, rejoinRequest({ term: 4, round: 7 }));
   node.wait(ELECTION_MAX_MS);
   assertEquals([node.view.role, node.events], ["rejoining", []]);
 });
@@ -261,7 +284,7 @@ Deno.test("members who came after the files were saved are asked when they speak
   const answer = () => {
     for (const from of [2, 3]) node.answer(from, 4, "copied");
   };
-  node.receive(4, { type: "RejoinRequest", term: 2, round: 5 });
+  node.receive(4, rejoinRequest({ term: 2, round: 5 }));
   assertEquals(node.asks(), [2, 3, 4]);
   node.wait(ELECTION_MAX_MS);
   answer();
@@ -296,7 +319,7 @@ Deno.test("where too few remember anything it says so, but not before that has b
 Deno.test("whoever is asked answers with its term when that is durable, and changes nothing", () => {
   const server = new TestServer(1, VOTERS);
   server.step({ kind: "message", from: 2, message: appendRequest({ term: 3 }) });
-  const request = { type: "RejoinRequest", term: 99, round: 5 } as const;
+  const request = rejoinRequest({ term: 99, round: 5 });
   assertEquals(sentOf(server.receive(3, request), "RejoinResponse"), []);
   server.finishWrite();
   const [answer] = sentOf(server.take(), "RejoinResponse");
@@ -325,7 +348,7 @@ Deno.test("a node runs elsewhere if questions of another take its place again an
       );
       const configurations = [{ ...membersOf(VOTERS), index: life, term: 4, members }];
       node.receive(2, rejoinResponse({ term: 4, round, configurations }));
-      node.receive(2, rejoinResponse({ term: 4, round, isAdmitted: true, life: life + 1 }));
+      node.beginLife(2, 4, life + 1);
       node.wait(livesMs);
       node.receive(2, { type: "LifeNotice", term: 4, life: life + 10, hasForgotten: false });
       return node.events.some(({ kind }) => kind === "runsElsewhere");

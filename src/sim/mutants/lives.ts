@@ -41,6 +41,13 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     scenario: "begins-once",
   },
   {
+    name: "late-question-counts",
+    summary: "a question that nobody asks any more ends the life of a node that is whole",
+    origin: "drafty: a seed, in which a second node lost its disk in that moment",
+    rules: { isQuestionHeeded: () => true },
+    scenario: "late-question",
+  },
+  {
     name: "old-word-commits-new-life",
     summary: "that a node begins anew is committed with what it acknowledges in its old life",
     origin: "a majority of which one has forgotten what makes it one",

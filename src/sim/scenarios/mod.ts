@@ -12,6 +12,7 @@ import { NUMBER_SCENARIOS } from "./numbers.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
 import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
 import { PROGRAM_SCENARIOS } from "./programs.ts";
+import { QUESTION_SCENARIOS } from "./questions.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STATE_SCENARIOS } from "./states.ts";
@@ -32,6 +33,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...PROGRAM_SCENARIOS,
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
+  ...QUESTION_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
   ...UNLOADED_SCENARIOS,
   ...NETWORK_SCENARIOS,
