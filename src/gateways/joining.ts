@@ -18,8 +18,10 @@ const LASTING_ERRORS: readonly ClientError["code"][] = ["otherCluster", "unauthe
 
 /** What a node needs of a `DraftyClient` to join a cluster. */
 export interface JoiningClient {
-  /** The name of the cluster. */
-  status(options: { readonly timeoutMs: number }): Promise<{ readonly clusterId: string }>;
+  /** The name of the cluster, and its uid; that is empty until the node knows it. */
+  status(
+    options: { readonly timeoutMs: number },
+  ): Promise<{ readonly clusterId: string; readonly clusterUid: string }>;
   /** The members as the leader knows them. */
   members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
   /** The members as the node that answers knows them, whether it leads or not. */
@@ -67,12 +69,17 @@ export async function membersToJoin(
 
 /** The client need not know which cluster is meant. With the members of another, the node would take a stranger's ports. */
 async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions): Promise<void> {
-  const { clusterId } = await client.status(ATTEMPT);
-  if (clusterId === config.clusterId) return;
-  throw new OtherClusterError(
-    `the node to join belongs to the cluster "${clusterId}", and this one to "${config.clusterId}" (${config.source}); ` +
-      "join a node of that cluster, or give the configuration of the other",
-  );
+  const { clusterId, clusterUid } = await client.status(ATTEMPT);
+  const refuse = (theirs: string, own: string) => {
+    throw new OtherClusterError(
+      `the node to join belongs to the cluster ${theirs}, and this one to ${own} (${config.source}); ` +
+        "join a node of that cluster, or give the configuration of the other",
+    );
+  };
+  if (clusterId !== config.clusterId) refuse(`"${clusterId}"`, `"${config.clusterId}"`);
+  // Many clusters keep the default name.
+  const { idPin = clusterUid } = config;
+  if (clusterUid !== "" && clusterUid !== idPin) refuse(`with the uid ${clusterUid}`, `id_pin ${idPin}`);
 }
 
 function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {

@@ -130,6 +130,25 @@ testOnLoopback(
   },
 );
 
+testOnLoopback("nor one of the same name, if its configuration pins another uid", async () => {
+  await using fixture = new Fixture();
+  await fixture.startFirst();
+  const join = fixture.client;
+  await join.submit("1");
+  const { clusterId, clusterUid } = await join.status();
+  const idPin = "ab".repeat(16);
+  const config = parseClusterConfig(
+    `[cluster]\nid = "${clusterId}"\nid_pin = "${idPin}"\n` +
+      `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
+    "shop.toml",
+  );
+  await assertRejects(
+    () => fixture.start("new", { config, join }),
+    OtherClusterError,
+    `with the uid ${clusterUid}, and this one to id_pin ${idPin} (shop.toml)`,
+  );
+});
+
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();
   const join = new DraftyClient({ servers: [fixture.server] });
