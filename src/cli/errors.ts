@@ -100,6 +100,7 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   lockBusy: "noAnswer",
   leaseLost: "lost",
   historyGone: "no",
+  tooSlow: "no",
   notPermitted: "usage",
   otherCluster: "identity",
   unauthenticated: "identity",

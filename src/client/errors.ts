@@ -25,7 +25,8 @@ export type ClientErrorCode =
   | "refused"
   | "lockBusy"
   | "leaseLost"
-  | "historyGone";
+  | "historyGone"
+  | "tooSlow";
 
 /** Any failure of a request. */
 export abstract class ClientError extends DraftyError {
@@ -260,4 +261,14 @@ export class HistoryGoneError extends ClientError {
     );
     this.version = version;
   }
+}
+
+/** The loop of a subscription took its news more slowly than it came. It has had all up to here, and gets no more. */
+export class TooSlowError extends ClientError {
+  /** Tells it from other errors where the class is not at hand. */
+  override readonly name = "TooSlowError";
+  /** What is wrong, in one word for programs. */
+  override readonly code = "tooSlow";
+  /** Who can do something about it. */
+  override readonly fault = "caller";
 }

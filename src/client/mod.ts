@@ -29,6 +29,7 @@ export {
   RefusedError,
   RequestError,
   SessionLostError,
+  TooSlowError,
   UnauthenticatedError,
   UnreachableError,
 } from "./errors.ts";

@@ -1,11 +1,12 @@
 /**
  * Holds the pages of a long answer until the reader takes them. The node does not wait for a slow reader, because it
  * would have to keep old data meanwhile. News never ends, so the queue holds only a limited amount: beyond that the
- * subscription ends, and the reader can begin another.
+ * subscription fails, and the reader can begin another.
  *
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
+import { TooSlowError } from "./errors.ts";
 
 /** One page of an answer. */
 export type Page = ClientResponseOf<"DataResponse" | "QueryResponse" | "SubscribeResponse">;
@@ -43,7 +44,9 @@ export class PageQueue {
     this.#isBegun = true;
     if (this.#end !== undefined) return;
     if (this.#pages.length >= this.#maxPages) {
-      this.end({});
+      const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
+        "take them faster, or subscribe again from where the loop has got to";
+      this.end({ error: new TooSlowError(message) });
       return this.cancel?.();
     }
     this.#pages.push(page);

@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
-import { DraftyClient, NoAnswerError } from "../../src/client/mod.ts";
+import { DraftyClient, NoAnswerError, TooSlowError } from "../../src/client/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
 
@@ -84,7 +84,13 @@ newsTest(
     while (!server.requests.some(({ type }) => type === "UnsubscribeRequest")) {
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    for await (const { toldUpTo } of walk) assertEquals(toldUpTo, ++last);
+    await assertRejects(
+      async () => {
+        for await (const { toldUpTo } of walk) assertEquals(toldUpTo, ++last);
+      },
+      TooSlowError,
+      "256 responses wait for its loop",
+    );
     assertEquals(last >= 256 && last < 3_000, true);
   },
 );
