@@ -7,6 +7,8 @@
  *
  * @module
  */
+import { MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
+import { shownKind } from "./errors.ts";
 
 /** A longer answer is made only when it can be sent. Else thousands of them could be in memory at once. */
 export const MAX_SHORT_ANSWER_BYTES = 4 * 1024;
@@ -21,6 +23,15 @@ const ITEM_BYTES = 8;
  * tells it from an empty answer.
  */
 export const PAUSE: Uint8Array<ArrayBuffer> = new Uint8Array();
+
+/** The length of an answer or a piece of news. Throws if a client cannot be sent it; the error calls it `what`. */
+export function checkedLength(bytes: Uint8Array, what: string): number {
+  if (!(bytes instanceof Uint8Array)) {
+    throw new TypeError(`${what} is no Uint8Array, but ${shownKind(bytes)}`);
+  }
+  if (bytes.length <= MAX_ANSWER_BYTES) return bytes.length;
+  throw new RangeError(`${what} has ${bytes.length} B; ${MAX_ANSWER_BYTES} are allowed`);
+}
 
 /** How items become pages. */
 export interface Paging<Item, Page> {

@@ -66,10 +66,12 @@ export class OtherLevelsError extends DraftyError {
   }
 }
 
-/** What a machine gave where it had to give bytes, for an error. */
+/** What a machine gave where it had to give bytes, for an error. The caller drops the value. */
 export function shownKind(value: unknown): string {
   if (value === undefined || value === null) return "nothing";
-  return value instanceof Promise ? "a promise" : `a value of type ${typeof value}`;
+  if (!(value instanceof Promise)) return `a value of type ${typeof value}`;
+  value.catch(() => {}); // a rejection that nobody handles would end the whole process
+  return "a promise";
 }
 
 /** What a machine has thrown, which need not be an error. */

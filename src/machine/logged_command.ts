@@ -13,7 +13,6 @@
 import { wordAt } from "../../packraft/byte_reader.ts";
 import { ByteReader, type ByteWriter, CLIENT_ID_BYTES, type Entry } from "../../packraft/mod.ts";
 import { digestOf, mixed } from "./digests.ts";
-import { type CommandPlace, type LoggedTime, NO_TIME } from "./state_machine.ts";
 
 /** What makes a write take effect once. */
 export interface SessionFields {
@@ -36,14 +35,13 @@ export function writeSession(
 }
 
 /** A write as its entry holds it, and where it stands in the log. Byte strings share the memory of the entry. */
-export class LoggedCommand implements SessionFields, CommandPlace {
+export class LoggedCommand implements SessionFields {
   readonly index: number;
   readonly clientId: Uint8Array;
   readonly sequence: number;
   readonly answeredUpTo: number;
   /** The machine's part. */
   readonly command: Uint8Array;
-  readonly #time: LoggedTime;
   /** With a sign: V8 keeps a greater number in an object of its own. */
   #digest = 0;
 
@@ -55,7 +53,6 @@ export class LoggedCommand implements SessionFields, CommandPlace {
    */
   constructor(
     { index, data }: Pick<Entry, "index" | "data">,
-    time = NO_TIME,
     start = 0,
     end = data.length,
     likelyId?: Uint8Array,
@@ -68,15 +65,6 @@ export class LoggedCommand implements SessionFields, CommandPlace {
     this.clientId = likelyId !== undefined && isIdAt(data, start, likelyId)
       ? likelyId
       : data.subarray(start, start + CLIENT_ID_BYTES);
-    this.#time = time;
-  }
-
-  get timeMs(): number {
-    return this.#time.timeMs;
-  }
-
-  get elapsedMs(): number {
-    return this.#time.elapsedMs;
   }
 
   /** The digest of the machine's part. Never 0. */

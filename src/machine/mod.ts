@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
+export { checkedLength, inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
 export { digestOf } from "./digests.ts";
 export {
   MachineError,
@@ -13,6 +13,7 @@ export {
   OutdatedProgramError,
   shownKind,
 } from "./errors.ts";
+export { estimateOf } from "./estimates.ts";
 export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";
 export { OpaqueState } from "./opaque_state.ts";
 export type { LeasedKey, OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";

@@ -24,6 +24,7 @@ import {
 } from "../../packraft/mod.ts";
 import { mixed, scrambled } from "./digests.ts";
 import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
+import { estimateOf } from "./estimates.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { PageSource } from "./page_source.ts";
@@ -100,7 +101,23 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   /** About how long a snapshot would be, but for its sessions. */
   get approximateBytes(): number {
-    return this.machine.sizeBytes;
+    return estimateOf(this.machine, "sizeBytes");
+  }
+
+  /**
+   * When the machine next has something to do, if ever.
+   *
+   * @throws MachineError
+   */
+  get due(): LoggedTime | undefined {
+    try {
+      const due = this.machine.due ?? undefined;
+      if (due === undefined || (due.timeMs >= -Infinity && due.elapsedMs >= -Infinity)) return due;
+    } catch (error) {
+      throw this.#broken("failed to say what is due", error);
+    }
+    // A leader would log the time without a pause.
+    throw this.#broken("has a `due` that lacks a number; give timeMs and elapsedMs, Infinity for never");
   }
 
   /**
@@ -109,7 +126,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    */
   get digest(): number {
     try {
-      return (this.machine.digest + this.#historyDigest) >>> 0;
+      // Each by itself: a NaN from the machine would hide the history too.
+      return ((this.machine.digest | 0) + this.#historyDigest) >>> 0;
     } catch (error) {
       throw this.#broken(`failed to give its digest after entry ${this.#lastApplied}`, error);
     }
@@ -155,7 +173,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     for (let index = from; index < end; index++) {
       cursor.advance();
       try {
-        const write = new LoggedCommand({ index, data }, this.#time, cursor.start, cursor.end, clientId);
+        const write = new LoggedCommand({ index, data }, cursor.start, cursor.end, clientId);
         clientId = write.clientId;
         run.push(write);
         commands.push(write.command);
@@ -190,7 +208,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#time = this.timeAfter(stamp);
     const { timeMs, elapsedMs } = this.#time;
     this.#historyDigest = scrambled(mixed(mixed(this.#historyDigest, timeMs), elapsedMs));
-    const { due } = this.machine;
+    const { due } = this;
     if (due === undefined || (timeMs < due.timeMs && elapsedMs < due.elapsedMs)) return;
     try {
       this.machine.passTime?.({ index, timeMs, elapsedMs });
@@ -240,11 +258,13 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return { kind: "done", index: write.index, digest: write.digest | 0, result };
   }
 
-  #applied(write: LoggedCommand): Uint8Array {
+  #applied({ command, index, digest }: LoggedCommand): Uint8Array {
+    const { timeMs, elapsedMs } = this.#time;
     try {
-      return this.machine.apply(write.command, write);
+      // Plain data: a machine may keep or copy it.
+      return this.machine.apply(command, { index, timeMs, elapsedMs, digest });
     } catch (error) {
-      throw this.#broken(`failed at entry ${write.index}`, error);
+      throw this.#broken(`failed at entry ${index}`, error);
     }
   }
 
@@ -308,7 +328,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       const head = source.next();
       if (head !== undefined) this.#restoreHead(head, source);
-      this.machine.restore(source, this.#lastApplied);
+      this.#restoreMachine(source, this.#lastApplied);
       if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
     } catch (error) {
       this.#beginAnew();
@@ -341,10 +361,16 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#configuration = configuration;
   }
 
+  /** A machine that went on restoring later would overwrite the commands in between. */
+  #restoreMachine(pages: Iterable<Uint8Array>, lastApplied?: number): void {
+    const result: unknown = this.machine.restore(pages, lastApplied);
+    if (result instanceof Promise) throw new TypeError(`it gave ${shownKind(result)}; restore at once`);
+  }
+
   #beginAnew(): void {
     this.#forget();
     try {
-      this.machine.restore([]);
+      this.#restoreMachine([]);
     } catch (error) {
       throw this.#broken("failed to restore its first state, from no pages", error);
     }

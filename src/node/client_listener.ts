@@ -13,7 +13,7 @@ import {
 } from "../../packraft/mod.ts";
 import { type AccessPolicy, OWN_PROCESS, type PairsOfLease } from "../access/mod.ts";
 import type { Limits } from "../config/limits.ts";
-import { MAX_SHORT_ANSWER_BYTES } from "../machine/mod.ts";
+import { estimateOf, MAX_SHORT_ANSWER_BYTES } from "../machine/mod.ts";
 import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
@@ -192,7 +192,7 @@ export class ClientListener {
       { share: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
       { share: "requests", bytes: this.#pending.bytes, limitBytes: requestBytes },
       { share: "answers", bytes: this.#writing.unread.bytes, limitBytes: answerBytes },
-      { share: "old_data", bytes: Math.max(0, machine.surplusBytes ?? 0), limitBytes: oldDataBytes },
+      { share: "old_data", bytes: estimateOf(machine, "surplusBytes"), limitBytes: oldDataBytes },
     ];
   }
 

@@ -4,8 +4,15 @@
  *
  * @module
  */
-import { type ClientResponse, type ClientResponseOf, MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
-import { messageOf, type ReplicatedState, type StateMachine, type Subscription } from "../machine/mod.ts";
+import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
+import {
+  checkedLength,
+  estimateOf,
+  messageOf,
+  type ReplicatedState,
+  type StateMachine,
+  type Subscription,
+} from "../machine/mod.ts";
 import { refusedByMachine, unwatchable } from "./responses.ts";
 
 /** About how many bytes of news one response carries. */
@@ -45,8 +52,7 @@ export class NewsStream {
   constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array) {
     this.#state = state;
     this.#subscription = state.machine.subscribe(question, () => this.#changed());
-    const { sizeBytes = 0 } = this.#subscription;
-    this.sizeBytes = sizeBytes > 0 ? sizeBytes : 0; // one NaN would spoil the node's account for good
+    this.sizeBytes = estimateOf(this.#subscription, "sizeBytes");
   }
 
   /** Whether there is something to take. */
@@ -91,7 +97,7 @@ export class NewsStream {
     while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
       const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
-      else if (checkedLength(next) === 0) this.#isLooking = true;
+      else if (checkedLength(next, "it") === 0) this.#isLooking = true;
       else {
         news.push(next);
         sizeBytes += next.length;
@@ -119,10 +125,4 @@ export class NewsStream {
     this.#hasNews = true;
     this.onNews();
   }
-}
-
-function checkedLength(piece: Uint8Array): number {
-  if (!(piece instanceof Uint8Array)) throw new TypeError("it is no Uint8Array");
-  if (piece.length <= MAX_ANSWER_BYTES) return piece.length;
-  throw new RangeError(`it has ${piece.length} B; ${MAX_ANSWER_BYTES} are allowed`);
 }

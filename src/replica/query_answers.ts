@@ -3,8 +3,16 @@
  *
  * @module
  */
-import { type ClientResponse, MAX_ANSWER_BYTES } from "../../packraft/mod.ts";
-import { inPages, MAX_SHORT_ANSWER_BYTES, PAUSE, type Seen, type StateMachine } from "../machine/mod.ts";
+import type { ClientResponse } from "../../packraft/mod.ts";
+import {
+  checkedLength,
+  inPages,
+  MAX_SHORT_ANSWER_BYTES,
+  PAUSE,
+  type Seen,
+  shownKind,
+  type StateMachine,
+} from "../machine/mod.ts";
 import { refusedByMachine } from "./responses.ts";
 
 /** An array if the machine had short answers ready, else responses that are made as they are taken. */
@@ -14,9 +22,9 @@ export function answersTo(
   seen: () => Seen,
 ): Iterable<ClientResponse> {
   try {
-    const answers = machine.query(question);
+    const answers = askedOf(machine, question);
     if (!Array.isArray(answers)) return answerPages(() => answers, seen);
-    const sizeBytes = answers.reduce((sum, { length }) => sum + length, 0);
+    const sizeBytes = answers.reduce((sum, answer) => sum + (bytesOf(answer) ?? 0), 0);
     // Long answers that the machine has made at once are dropped, and made anew when there is room.
     if (sizeBytes > MAX_SHORT_ANSWER_BYTES) return askedAgain(question, machine, seen);
     return [...answerPages(() => answers, seen)];
@@ -32,7 +40,7 @@ function askedAgain(
   seen: () => Seen,
 ): Generator<ClientResponse> {
   return answerPages(() => {
-    const answers = machine.query(question);
+    const answers = askedOf(machine, question);
     return Array.isArray(answers) ? popped(answers.toReversed()) : answers;
   }, seen);
 }
@@ -47,15 +55,22 @@ function answerPages(items: () => Iterable<Uint8Array>, seen: () => Seen): Gener
   let moment: Seen | undefined;
   return inPages<Uint8Array, ClientResponse>({
     items,
-    bytesOf: checkedLength,
+    bytesOf,
     pageOf: (answers, more) => ({ type: "QueryResponse", more, ...(moment ??= seen()), answers }),
     failed: refusedByMachine,
   });
 }
 
-function checkedLength(answer: Uint8Array): number | undefined {
-  if (answer === PAUSE) return undefined;
-  const { length } = answer;
-  if (length <= MAX_ANSWER_BYTES) return length;
-  throw new RangeError(`the state machine gave an answer of ${length} B; ${MAX_ANSWER_BYTES} are allowed`);
+/** What a machine gives may be anything. Bytes alone can be walked too, but hold numbers. */
+function askedOf(machine: StateMachine, question: Uint8Array): Iterable<Uint8Array> {
+  const answers = machine.query(question);
+  const isBare = answers instanceof Uint8Array;
+  if (!isBare && typeof answers?.[Symbol.iterator] === "function") return answers;
+  const given = isBare ? "bytes alone" : shownKind(answers);
+  throw new TypeError(`the state machine gave ${given} for a question; give an array of Uint8Array, at once`);
+}
+
+/** Undefined for a pause. */
+function bytesOf(answer: Uint8Array): number | undefined {
+  return answer === PAUSE ? undefined : checkedLength(answer, "an answer of the state machine");
 }

@@ -14,7 +14,7 @@ import {
   pairBytesOf,
   type PutManyRequest,
 } from "../../packraft/mod.ts";
-import { messageOf, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
+import { estimateOf, messageOf, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
 import { nodeList } from "./sentences.ts";
 import { startOf } from "./short_text.ts";
@@ -87,7 +87,7 @@ export function statusOf(
     leader: view.leader,
     version: host.version,
     uptimeMs: Math.round(host.uptimeMs),
-    keyCount: store.machine.itemCount ?? 0,
+    keyCount: estimateOf(store.machine, "itemCount"),
     dataBytes: store.approximateBytes,
     freeBytes: host.freeBytes,
     ...(machine === KEY_VALUE_NAME ? {} : { machine, machineVersion: levels.at(-1) ?? "" }),

@@ -31,7 +31,7 @@ export class TimePassing {
   dueMs(nowMs: number): number {
     // Each turn asks this several times, so the cheapest check comes first.
     if (!this.#raft.isLeader) return Infinity;
-    const { machine: { due }, time, lastApplied } = this.#store;
+    const { due, time, lastApplied } = this.#store;
     if (due === undefined || lastApplied < this.#raft.lastLogIndex) return Infinity;
     if (due.timeMs === Infinity && due.elapsedMs === Infinity) return Infinity;
     const { timeMs, passedMs } = this.#raft.timeStamp;

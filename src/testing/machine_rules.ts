@@ -385,10 +385,18 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
 
 // --------------------------------------------------------------------------------------------- helpers
 
+/** Far more than a trial can cause. Without a limit, a subscription that never runs dry would hang the check. */
+const MAX_NEXT_CALLS = 100_000;
+
 /** All that there is to take. It ends with the first that is not bytes: a `null` for "no news" would come for ever. */
 function newsOf(subscription: Subscription, keep = (news: Uint8Array) => news): Uint8Array[] {
   const news: Uint8Array[] = [];
-  for (let one = subscription.next(); one !== undefined; one = subscription.next()) {
+  for (let one = subscription.next(), calls = 1; one !== undefined; one = subscription.next(), calls++) {
+    if (calls > MAX_NEXT_CALLS) {
+      throw new RangeError(
+        `next() gave bytes ${MAX_NEXT_CALLS} times in a row; give undefined if there is no news`,
+      );
+    }
     if (!(one instanceof Uint8Array)) return [...news, one];
     // No bytes are no news: they only say that the machine is still looking.
     if (one.length > 0) news.push(keep(one));

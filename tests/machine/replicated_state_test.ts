@@ -13,6 +13,7 @@ import {
 } from "../../packraft/mod.ts";
 import {
   type CommandPlace,
+  digestOf,
   type EntryPlace,
   type LoggedTime,
   MachineError,
@@ -296,4 +297,38 @@ Deno.test("the longest results of a client, as many as are kept, fit on a page",
     copy.apply(entryOf(copy.lastApplied + 1, "most", 7)),
     state.apply(entryOf(state.lastApplied + 1, "most", 7)),
   );
+});
+
+Deno.test("a machine may copy the place of a command: it is plain data, and has nothing else in it", () => {
+  const places: CommandPlace[] = [];
+  const apply = (_: Uint8Array, place: CommandPlace) => Uint8Array.of(places.push({ ...place }));
+  const state = new ReplicatedState(Object.assign(new Obedient(), { apply }));
+  state.apply({ ...entryOf(1, "a"), headers: encodeTimeStamp({ timeMs: 7, passedMs: 5 }) });
+  assertEquals(places, [{ index: 1, timeMs: 7, elapsedMs: 5, digest: digestOf(encoder.encode("a")) }]);
+});
+
+Deno.test("results are compared even if the digest of a machine is no number", () => {
+  const digestAfter = (command: string) => {
+    const state = new ReplicatedState(Object.defineProperty(new Obedient(), "digest", { value: NaN }));
+    state.apply(entryOf(1, command));
+    return state.digest;
+  };
+  assertNotEquals(digestAfter("a"), digestAfter("b"));
+});
+
+Deno.test("a machine that restores later, and not at once, is named as broken", () => {
+  const restore = () => Promise.reject(new Error("too late"));
+  const state = new ReplicatedState(Object.assign(new Obedient(), { restore }));
+  assertThrows(() => state.restore(stateAfter("a").snapshotPages()), MachineError, "it gave a promise");
+});
+
+Deno.test("nothing is due if a machine says null, and a due that lacks a time is the machine's fault", () => {
+  const dueOf = (get: () => unknown) =>
+    new ReplicatedState(Object.defineProperty(new Obedient(), "due", { get })).due;
+  assertEquals(dueOf(() => null), undefined);
+  assertEquals(dueOf(() => ({ timeMs: 0, elapsedMs: Infinity })), { timeMs: 0, elapsedMs: Infinity });
+  for (const due of [{ timeMs: 5 }, { timeMs: NaN, elapsedMs: 5 }]) {
+    assertThrows(() => dueOf(() => due), MachineError, "has a `due` that lacks a number");
+  }
+  assertThrows(() => dueOf(() => JSON.parse("")), MachineError, "failed to say what is due");
 });

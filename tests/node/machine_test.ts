@@ -295,6 +295,43 @@ testOnLoopback("a machine whose digest throws is named as broken", async () => {
   assertMatch(reason, /"endless" failed to give its digest after entry 1: oh\./);
 });
 
+testOnLoopback("whatever a machine says of its size, the node tells its status and goes on", async () => {
+  await using fixture = new Fixture();
+  let figure = (): unknown => 1;
+  const told = { get: () => figure() };
+  await fixture.start(
+    Object.defineProperties(new Endless(), { sizeBytes: told, itemCount: told, surplusBytes: told }),
+  );
+  const figures = [[() => 10.5, 11], [() => -1, 0], [() => 3n, 3], [() => NaN, 0], [() => {}, 0], [
+    fail,
+    0,
+  ]] as const;
+  for (const [given, expected] of [...figures, [() => Infinity, Number.MAX_SAFE_INTEGER] as const]) {
+    figure = given;
+    const { dataBytes, keyCount } = await fixture.client.status();
+    assertEquals([dataBytes, keyCount], [expected, expected]);
+    await fixture.client.explain();
+  }
+});
+
+testOnLoopback("an answer that is no bytes is refused in a sentence, and the node goes on", async () => {
+  await using fixture = new Fixture();
+  let answers = (): unknown => [];
+  await fixture.start(Object.assign(new Endless(), { query: () => answers() as Uint8Array[] }));
+  const mistakes = [
+    [() => ["12345"], "is no Uint8Array, but a value of type string"],
+    [() => new Set([Uint32Array.of(1_000)]), "is no Uint8Array, but a value of type object"],
+    [() => [undefined], "is no Uint8Array, but nothing"],
+    [() => Uint8Array.of(1), "gave bytes alone for a question"],
+    [() => Promise.reject(new Error("oh")), "gave a promise for a question"],
+    [() => {}, "gave nothing for a question"],
+  ] as const;
+  for (const [given, problem] of mistakes) {
+    answers = given;
+    await assertRejects(() => fixture.client.query(""), RequestError, problem);
+  }
+});
+
 testOnLoopback("a command at which levelOf throws is refused, and the node goes on", async () => {
   await using fixture = new Fixture();
   await fixture.start(

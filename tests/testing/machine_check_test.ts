@@ -529,6 +529,16 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
     },
   ],
   [
+    /next\(\) gave bytes 100000 times in a row/,
+    "gives no bytes when it has no news",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        const { next, end } = super.subscribe(question, changed);
+        return { next: () => next() ?? new Uint8Array(), end };
+      }
+    },
+  ],
+  [
     /subscribe\(\) tells all.*got different news/,
     "keeps only the latest news",
     class extends Texts {
