@@ -260,8 +260,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** Closes their files, and ends the machine's capture. The process may go on, and the machine serve another node. */
   abortSnapshots(): void {
     this.#sending.keepFor(undefined);
-    this.#snapshots.abort();
     this.#receiving.abort();
+    this.#snapshots.abort(); // last: the machine may throw
   }
 
   /**

@@ -90,6 +90,10 @@ export const INVARIANTS = {
     says: "every request between nodes that wants an answer gets one, refusals included",
   },
   "no-crash": { source: "drafty", says: "no input makes a node fail" },
+  "nothing-left-open": {
+    source: "drafty",
+    says: "a node that ends has closed all its files, for the program around it may go on",
+  },
   "bounded-work": {
     source: "drafty",
     says: "a cluster at rest is quiet, and a busy one does not keep itself busy for ever",

@@ -342,6 +342,10 @@ export class Machine {
       !(cause instanceof Error);
     if (!isKnown) throw crashOf(this.id, cause);
     if (cause instanceof DivergedError) this.#world.checker.wrongStates.checkStop(this.id, cause);
+    const [open] = this.disk.handles;
+    if (open !== undefined) {
+      throw new Violation("nothing-left-open", `node ${this.id} ends, and leaves ${open.path} open`);
+    }
     // A state that differs is made anew by the next start. A log that differs stays.
     const isContradicted = cause instanceof DivergedError && cause.code === "contradicted";
     const fate = this.#fate;

@@ -412,7 +412,7 @@ export function publishSegment(settings: LogSettings, sequence: number, bytes: U
       if (fileSystem.nowMs() - writtenMs > CHANGED_AFTER_MS / 2) lock.note();
     });
   } catch (error) {
-    if (error instanceof StorageFullError) unfinished.discard();
+    unfinished.discard();
     throw error;
   }
 }

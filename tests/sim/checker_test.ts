@@ -666,6 +666,13 @@ ends("linearizability", "a read saw what nobody wrote", (world) => {
   history.complete(history.invoke({ client: 9, key: "x", kind: "get" }), "never written");
 });
 
+ends("nothing-left-open", "a node stops without closing a file", (world) => {
+  world.advance(1_000);
+  const machine = world.machine(1);
+  machine.disk.openAppend("/data/forgotten", { create: true });
+  machine.stop();
+});
+
 seen.add("no-crash");
 Deno.test("no-crash is broken when a node throws what is not an error of its disk", () => {
   const { failure } = runSeed({

@@ -67,7 +67,9 @@ export class SimDisk implements FileSystem {
   readonly #random: () => number;
   readonly #directories = new Map<string, SimDirectory>();
   readonly #locks = new Map<string, DirectoryLock>();
-  /** Counts the processes that have used this disk. The handles of an earlier process are dead. */
+  /** The files that the present process has open. The handles of an earlier process are dead. */
+  readonly handles = new Set<{ readonly path: string }>();
+  /** Counts the processes that have used this disk. */
   #life = 0;
   #lastIdentity = 0;
   #usedBytes = 0;
@@ -231,6 +233,7 @@ export class SimDisk implements FileSystem {
   killProcess(): void {
     this.#life++;
     this.#locks.clear();
+    this.handles.clear();
   }
 
   /** Everything is gone, as on a replaced disk. */
@@ -320,16 +323,15 @@ export class SimDisk implements FileSystem {
   /** The checks of an open file before each use: a handle that is closed, or of an earlier process, is dead. */
   #handle(path: string): { readonly check: (operation: string) => void; readonly close: () => void } {
     const life = this.#life;
-    let closed = false;
+    const handle = { path };
+    this.handles.add(handle);
     return {
       check: (operation) => {
-        if (!closed && life === this.#life) return;
-        const detail = closed ? "the file is closed" : "the process has ended";
+        if (this.handles.has(handle)) return;
+        const detail = life === this.#life ? "the file is closed" : "the process has ended";
         throw new FileSystemError("io", operation, path, detail);
       },
-      close: () => {
-        closed = true;
-      },
+      close: () => void this.handles.delete(handle),
     };
   }
 
