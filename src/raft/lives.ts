@@ -9,6 +9,11 @@
  * The index of the entry is the number of the life, so a later life has a greater number. A server whose log is behind
  * may not know the newest life of another. It does what that node asks, and does not count what it answers.
  *
+ * It treats an earlier life in the same way while the entry is not known to be committed. The others may have dropped
+ * that entry, and elected the very life that it was to end: this server must follow it, or vote for it. That cannot
+ * harm an entry that is committed after all. A candidate without the entry has less than a majority has, and a server
+ * that has the entry does not stand in the earlier life (`knowsLives` in `state.ts`).
+ *
  * A directory can also be put back to an earlier state within a life: then the number does not show it. The leader
  * notices it if it has counted acknowledgements of entries that the node no longer has.
  *
@@ -34,11 +39,13 @@ export function whyOfAnotherLife(
 ): string | undefined {
   const known = memberOf(state.configuration, from)?.life;
   if (life === undefined || known === undefined || state.rules.countsForLife(life, known)) return undefined;
-  if (life > known) return isAnswer(message) ? "is of a life that is not known here yet" : undefined;
   const committed = memberOf(state.committedConfiguration, from)?.life ?? 0;
   // The log may still lose an entry that is not committed: such an entry is no reason to forget anything.
   if (life < committed) notify(state, from, committed, false);
-  return `is of life ${life}, and that node has begun anew with entry ${known}`;
+  if (!isAnswer(message) && state.rules.mayAsk(life, committed, known)) return undefined;
+  return life > known
+    ? "is of a life that is not known here yet"
+    : `is of life ${life}, and that node has begun anew with entry ${known}`;
 }
 
 /** Whether a message is an answer. Only answers are counted; requests are simply carried out. */

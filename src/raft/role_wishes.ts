@@ -40,6 +40,6 @@ function refusalOf(state: ServerState, role: WishedRole): string | undefined {
   if (name === role && name === "follower") return "it follows already";
   if (role === "follower" || mayStand(state)) return undefined;
   return state.isVoter
-    ? "it may not stand for election: it lacks entries that it once had, or there is no next term"
+    ? "it may not stand for election: it lacks entries that it once had, its life has ended, or there is no next term"
     : "only voters stand for election, and it is none";
 }

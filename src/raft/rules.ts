@@ -75,6 +75,7 @@ export interface Rules {
   rejoinAnswers(voterCount: number): number;
   rejoinTerm(newestTerm: number): number;
   countsForLife(life: number, knownLife: number): boolean;
+  mayAsk(life: number, committedLife: number, knownLife: number): boolean;
   mayCountBy(isInLog: boolean): boolean;
   ownMatchIndex(durableIndex: number, lastLogIndex: number): number;
   needsSnapshot(nextIndex: number, baseIndex: number): boolean;
@@ -247,6 +248,9 @@ export const RAFT_RULES: Rules = {
    * forgotten something. A later life is not known here, because this log is behind (`lives.ts`).
    */
   countsForLife: (life, knownLife) => life === knownLife,
+
+  /** Only a committed entry silences an earlier life: it may lead the others, who have dropped the entry (`lives.ts`). */
+  mayAsk: (life, committedLife) => life >= committedLife,
 
   /** A candidate counts votes only by lives that its log has: then the winner has the entries of those lives too. */
   mayCountBy: (isInLog) => isInLog,

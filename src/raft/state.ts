@@ -142,12 +142,13 @@ export class ServerState {
   /**
    * Whether the log has the configuration by which this server would count votes, and with it the entry of its own
    * life. A server that has just begun a new life was told who the members are, and forgets that when it stops. Its log
-   * may be so old that it would count earlier lives of others.
+   * may be so old that it would count earlier lives of others. If the log has a later life of this server, its own
+   * vote would be that of an earlier life.
    */
   get knowsLives(): boolean {
     const { configurations: { newest }, log, life, id } = this;
     const isInLog = newest.index <= log.base.index || log.termAt(newest.index) === newest.term;
-    return isInLog && life <= (memberOf(newest, id)?.life ?? life);
+    return isInLog && life === (memberOf(newest, id)?.life ?? life);
   }
 
   get quorum(): number {

@@ -180,8 +180,24 @@ Deno.test("an earlier life is not listened to, and told that it has forgotten so
 
 Deno.test("as long as its new life may yet be gone from the log, nobody is told to forget anything", () => {
   const server = knowingServer(1);
-  server.step({ kind: "message", from: 3, life: 0, message: preVoteRequest(9, 9, 9) });
-  assertEquals(server.settle().messages, []);
+  server.step({ kind: "message", from: 3, life: 0, message: voteResponse(9) });
+  assertEquals([server.settle().messages, server.view.currentTerm], [[], 1], "its answers count for nothing");
+  const message = appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [noop(2, 2)] });
+  server.step({ kind: "message", from: 3, life: 0, message });
+  assertEquals(sentOf(server.settle(), "LifeNotice"), []);
+  assertEquals([server.view.leader, memberOf(server, 3)?.life], [3, 0], "but it may lead");
+});
+
+Deno.test("a server does not stand if its own log has a later life of it: its vote would be that of an earlier one", () => {
+  const begun = (member: Member) => member.id === 3 ? { ...member, life: 2, admission: ROUND } : member;
+  for (const [life, role] of [[0, "follower"], [2, "preCandidate"]] as const) {
+    const server = new TestServer(3, VOTERS, {
+      entries: [noop(1, 1), membersEntry(2, 1, VOTERS, [], begun)],
+      hardState: { currentTerm: 1, votedFor: 0, life },
+    });
+    server.wait(2 * ELECTION_MAX_MS);
+    assertEquals(server.view.role, role, `life ${life}`);
+  }
 });
 
 Deno.test("votes count in the life that the log has of the voter, and in no other", () => {

@@ -79,6 +79,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "begins-twice": { scenario: "begins-once", breaks: "expectation" },
   "begins-before-committed": { scenario: "begins-once", breaks: "expectation" },
   "late-question-counts": { scenario: "late-question", breaks: "expectation" },
+  "uncommitted-life-silences": { scenario: "life-that-never-began", breaks: "expectation" },
   "old-word-commits-new-life": { scenario: "new-life-needs-the-others", breaks: "expectation" },
   "stands-without-its-life": { scenario: "begun-and-behind", breaks: "leader-completeness" },
   "copies-are-believed": { scenario: "backup-put-back", breaks: "leader-completeness" },

@@ -48,6 +48,13 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     scenario: "late-question",
   },
   {
+    name: "uncommitted-life-silences",
+    summary: "a node ignores an earlier life of another, though the entry that ends it was never committed",
+    origin: "drafty: an old leader that never followed the new one",
+    rules: { mayAsk: (life, _committedLife, knownLife) => life >= knownLife },
+    scenario: "life-that-never-began",
+  },
+  {
     name: "old-word-commits-new-life",
     summary: "that a node begins anew is committed with what it acknowledges in its old life",
     origin: "a majority of which one has forgotten what makes it one",

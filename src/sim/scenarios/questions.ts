@@ -1,9 +1,45 @@
 /**
- * Scenarios of a question to begin anew that comes when nobody asks it any more.
+ * Scenarios of a question to begin anew that nobody asks any more, because the node has its directory back.
  *
  * @module
  */
 import { scenario } from "../scenario.ts";
+import type { Stage } from "../stage.ts";
+import { hasEntries } from "./filters.ts";
+
+/** Node 1 notes a new life of node 3, which nobody else gets. Then node 1 is killed, and node 3 is whole again. */
+function noteLifeInVain(c: Stage): void {
+  c.elect(1);
+  c.put("x", "1");
+  c.settle();
+  c.crash(3);
+  c.advance(700);
+  const entries = c.drop(hasEntries);
+  c.directories.exchange(3);
+  c.restart(3);
+  c.until("node 1 has noted that node 3 begins anew", () => c.directories.lifeOf(3, { at: 1 }) > 0);
+  c.advance(10);
+  c.crash(1);
+  entries.end();
+  c.directories.exchange(3);
+  c.restart(3);
+}
+
+const MISHAPS: readonly ((c: Stage) => void)[] = [
+  (c) => {
+    c.directories.exchange(3);
+    c.restart(3);
+  },
+  (c) => {
+    c.directories.exchange(3);
+    c.advance(700); // so that the leader takes the other directory for gone
+    c.restart(3);
+  },
+  (c) => c.restart(c.random.pick(c.nodes)),
+  (c) => c.crash(c.random.pick(c.nodes)),
+  (c) => c.isolate(c.leader || 1),
+  (c) => c.heal(),
+];
 
 export const QUESTION_SCENARIOS = [
   scenario("late-question", {
@@ -36,5 +72,57 @@ export const QUESTION_SCENARIOS = [
     c.restart(2);
     c.until("node 2 has begun anew", () => c.hasCaughtUp(2));
     c.expectSame("x", c.get("x"), "2");
+  }),
+
+  scenario("life-that-never-began", {
+    nodes: 3,
+    says: "who has noted a new life of a node in vain follows that node when it leads in the old one",
+    source: "a volume that was not mounted for one start",
+  }, (c) => {
+    noteLifeInVain(c);
+    c.elect(3);
+    c.restart(1);
+    c.until("node 1 has caught up", () => c.hasCaughtUp(1), 5_000);
+    c.expectSame("the leader, and its life at node 1", [c.leader, c.directories.lifeOf(3, { at: 1 })], [
+      3,
+      0,
+    ]);
+  }),
+
+  scenario("vote-for-a-life-that-stays", {
+    nodes: 3,
+    says: "who has noted a new life of a node in vain votes for the old one if that has the newer log",
+    source: "a volume that was not mounted for one start",
+  }, (c) => {
+    noteLifeInVain(c);
+    c.elect(2);
+    c.put("x", "2");
+    c.settle();
+    c.crash(2);
+    c.restart(1);
+    c.expectSame("the leader", c.elect(), 3);
+    c.expectSame("x", c.get("x"), "2");
+  }),
+
+  scenario("volume-comes-and-goes", {
+    nodes: 3,
+    says: "a node starts now with one directory, now with another, while the others restart and lose entries",
+    source: "drafty",
+  }, (c) => {
+    c.elect();
+    for (let round = 1; round <= 8; round++) {
+      const loses = c.random.pick(c.nodes);
+      const entries = c.drop((message, _from, to) => hasEntries(message) && to === loses);
+      for (let step = 0; step < 8; step++) {
+        c.random.pick(MISHAPS)(c);
+        if (c.leader !== 0) c.beginPut("y", `${round}.${step}`, { at: c.leader });
+        c.advance(c.random.pick([5, 60, 700, 1_000]));
+      }
+      entries.end();
+      c.heal();
+      c.restart(...c.nodes.filter((node) => !c.isUp(node)));
+      c.put("x", `${round}`);
+      c.settle();
+    }
   }),
 ];
