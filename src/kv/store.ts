@@ -21,6 +21,11 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return "drafty";
   }
 
+  /** Tests hold that this machine changes no command, so a put needs no copy. */
+  override lent(this: void, command: Uint8Array): Uint8Array {
+    return command;
+  }
+
   get pairCount(): number {
     return this.machine.itemCount;
   }

@@ -4,6 +4,7 @@
  * @module
  */
 export { checkedLength, inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
+export { dueOf, restoreAtOnce } from "./checked_calls.ts";
 export { digestOf } from "./digests.ts";
 export {
   MachineError,

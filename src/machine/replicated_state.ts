@@ -22,6 +22,7 @@ import {
   type TimeStamp,
   timeStampIn,
 } from "../../packraft/mod.ts";
+import { dueOf, restoreAtOnce } from "./checked_calls.ts";
 import { mixed, scrambled } from "./digests.ts";
 import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { estimateOf } from "./estimates.ts";
@@ -68,6 +69,14 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return this.machine.name;
   }
 
+  /**
+   * A command as the machine gets it: a copy. If a machine wrote into the entry, followers that come later would get
+   * other bytes than the first, with a checksum that fits.
+   */
+  lent(this: void, command: Uint8Array): Uint8Array {
+    return command.slice();
+  }
+
   /** The index of the last entry applied. */
   get lastApplied(): number {
     return this.#lastApplied;
@@ -111,13 +120,10 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    */
   get due(): LoggedTime | undefined {
     try {
-      const due = this.machine.due ?? undefined;
-      if (due === undefined || (due.timeMs >= -Infinity && due.elapsedMs >= -Infinity)) return due;
+      return dueOf(this.machine);
     } catch (error) {
       throw this.#broken("failed to say what is due", error);
     }
-    // A leader would log the time without a pause.
-    throw this.#broken("has a `due` that lacks a number; give timeMs and elapsedMs, Infinity for never");
   }
 
   /**
@@ -183,7 +189,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       }
     }
     try {
-      if (commands.length > 1) this.machine.prepare?.(commands);
+      if (commands.length > 1) this.machine.prepare?.(commands.map(this.lent));
     } catch (error) {
       throw this.#broken(`failed to prepare for entry ${from}`, error);
     }
@@ -262,7 +268,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const { timeMs, elapsedMs } = this.#time;
     try {
       // Plain data: a machine may keep or copy it.
-      return this.machine.apply(command, { index, timeMs, elapsedMs, digest });
+      return this.machine.apply(this.lent(command), { index, timeMs, elapsedMs, digest });
     } catch (error) {
       throw this.#broken(`failed at entry ${index}`, error);
     }
@@ -328,7 +334,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     try {
       const head = source.next();
       if (head !== undefined) this.#restoreHead(head, source);
-      this.#restoreMachine(source, this.#lastApplied);
+      restoreAtOnce(this.machine, source, this.#lastApplied);
       if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
     } catch (error) {
       this.#beginAnew();
@@ -361,16 +367,10 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#configuration = configuration;
   }
 
-  /** A machine that went on restoring later would overwrite the commands in between. */
-  #restoreMachine(pages: Iterable<Uint8Array>, lastApplied?: number): void {
-    const result: unknown = this.machine.restore(pages, lastApplied);
-    if (result instanceof Promise) throw new TypeError(`it gave ${shownKind(result)}; restore at once`);
-  }
-
   #beginAnew(): void {
     this.#forget();
     try {
-      this.#restoreMachine([]);
+      restoreAtOnce(this.machine, []);
     } catch (error) {
       throw this.#broken("failed to restore its first state, from no pages", error);
     }

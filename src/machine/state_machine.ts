@@ -65,7 +65,7 @@ export interface StateMachine {
 
   /**
    * Does what a command says, and returns what the client is told: at most 1,024 bytes. They are kept for retries, so
-   * do not change them afterwards. Read the command's bytes only until you return.
+   * do not change them afterwards. Do not change the command's bytes, and read them only until you return.
    *
    * It must not throw, whatever the bytes: they are in the log by then, and every node would end there, again and
    * again. If it does not understand a command, it does nothing, and says so in its result.
@@ -92,7 +92,7 @@ export interface StateMachine {
 
   /**
    * When the machine next has something to do even if no command comes: as soon as either of the two times is reached.
-   * `Infinity` is never reached.
+   * `Infinity` is never reached. A machine that has this needs `passTime`.
    */
   readonly due?: LoggedTime | undefined;
 

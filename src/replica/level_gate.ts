@@ -19,12 +19,15 @@ import {
 /** The answer to a command that must not be proposed; undefined if it may be. */
 export function refusalOfCommand(
   command: Uint8Array,
-  { machine, programName, levels: known }: Pick<ReplicatedState, "machine" | "programName" | "levels">,
+  { machine, programName, levels: known, lent }: Pick<
+    ReplicatedState,
+    "machine" | "programName" | "levels" | "lent"
+  >,
   raft: RaftServer,
 ): ClientResponse | undefined {
   let level: number;
   try {
-    level = machine.levelOf?.(command) ?? 0;
+    level = machine.levelOf?.(lent(command)) ?? 0;
   } catch (error) {
     // The bytes are not in the log yet. To end here would let any client end each leader in turn.
     return refusedByMachine(`levelOf() of the state machine "${machine.name}" failed: ${messageOf(error)}`);

@@ -6,7 +6,15 @@
  *
  * @module
  */
-import { digestOf, type EntryPlace, NO_TIME, type StateMachine, type Subscription } from "../machine/mod.ts";
+import {
+  digestOf,
+  dueOf,
+  type EntryPlace,
+  NO_TIME,
+  restoreAtOnce,
+  type StateMachine,
+  type Subscription,
+} from "../machine/mod.ts";
 import { PageSource } from "../machine/page_source.ts";
 
 /** Makes the copy of a command, a question or a page that a machine gets. */
@@ -46,7 +54,7 @@ export class MachineHost {
   /** Applies a command as the next entry, and returns the result. Time passes before it. */
   apply(command: Uint8Array): Uint8Array {
     this.#goTo(this.#appliedCount + 1);
-    const { due } = this.#machine;
+    const due = dueOf(this.#machine);
     if (due !== undefined && (due.timeMs <= this.#place.timeMs || due.elapsedMs <= this.#place.elapsedMs)) {
       this.#machine.passTime?.({ ...this.#place });
     }
@@ -90,14 +98,14 @@ export class MachineHost {
   restore(pages: Iterable<Uint8Array>, appliedCount: number): boolean {
     const source = new PageSource(this.#lent(pages));
     this.#goTo(appliedCount);
-    this.#machine.restore(source, this.#place.index);
+    restoreAtOnce(this.#machine, source, this.#place.index);
     return source.next() === undefined;
   }
 
   /** What a node does after `restore` has failed. */
   reset(): void {
     this.#goTo(0);
-    this.#machine.restore([]);
+    restoreAtOnce(this.#machine, []);
   }
 
   #goTo(appliedCount: number): void {

@@ -319,16 +319,32 @@ Deno.test("results are compared even if the digest of a machine is no number", (
 Deno.test("a machine that restores later, and not at once, is named as broken", () => {
   const restore = () => Promise.reject(new Error("too late"));
   const state = new ReplicatedState(Object.assign(new Obedient(), { restore }));
-  assertThrows(() => state.restore(stateAfter("a").snapshotPages()), MachineError, "it gave a promise");
+  assertThrows(
+    () => state.restore(stateAfter("a").snapshotPages()),
+    MachineError,
+    "restore() gave a promise",
+  );
 });
 
-Deno.test("nothing is due if a machine says null, and a due that lacks a time is the machine's fault", () => {
-  const dueOf = (get: () => unknown) =>
-    new ReplicatedState(Object.defineProperty(new Obedient(), "due", { get })).due;
+Deno.test("a machine that writes into a command changes nothing in the log", () => {
+  const spoil = (command: Uint8Array) => command.fill(0).slice(0, 1);
+  const prepare = (commands: readonly Uint8Array[]) => commands.forEach(spoil);
+  const state = new ReplicatedState(Object.assign(new Obedient(), { apply: spoil, prepare }));
+  const entry = batchOf([1, 2].map((at) => entryOf(at, "x").data), 1);
+  const before = entry.data.slice();
+  state.apply(entry);
+  assertEquals(entry.data, before);
+});
+
+Deno.test("nothing is due if a machine says null, and a due that can never be done is the machine's fault", () => {
+  const dueOf = (get: () => unknown, methods: object = { passTime() {} }) =>
+    new ReplicatedState(Object.defineProperty(Object.assign(new Obedient(), methods), "due", { get })).due;
+  const due = { timeMs: 0, elapsedMs: Infinity };
   assertEquals(dueOf(() => null), undefined);
-  assertEquals(dueOf(() => ({ timeMs: 0, elapsedMs: Infinity })), { timeMs: 0, elapsedMs: Infinity });
-  for (const due of [{ timeMs: 5 }, { timeMs: NaN, elapsedMs: 5 }]) {
-    assertThrows(() => dueOf(() => due), MachineError, "has a `due` that lacks a number");
+  assertEquals(dueOf(() => due), due);
+  assertThrows(() => dueOf(() => due, {}), MachineError, "no passTime()");
+  for (const wrong of [{ timeMs: 5 }, { timeMs: NaN, elapsedMs: 5 }, JSON.parse(JSON.stringify(due))]) {
+    assertThrows(() => dueOf(() => wrong), MachineError, "give two numbers, Infinity for never");
   }
   assertThrows(() => dueOf(() => JSON.parse("")), MachineError, "failed to say what is due");
 });

@@ -529,6 +529,23 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
     },
   ],
   [
+    /no passTime\(\) to carry it out/,
+    "has something due, and nothing that does it",
+    class extends Texts {
+      readonly due = { timeMs: 0, elapsedMs: 0 };
+    },
+  ],
+  [
+    /restore\(\) gave a promise/,
+    "restores later",
+    class extends Texts {
+      override restore(pages: Iterable<Uint8Array>): Promise<void> {
+        super.restore(pages);
+        return Promise.reject(new Error("the disk failed"));
+      }
+    },
+  ],
+  [
     /next\(\) gave bytes 100000 times in a row/,
     "gives no bytes when it has no news",
     class extends Texts {
