@@ -29,6 +29,7 @@ type HintedError =
   | IdentityError
   | ListenError
   | NotNowError
+  | { readonly code: "outcomeUnknown" }
   | RefusedError
   | RemovedError
   | RequestError
@@ -79,6 +80,8 @@ export function hintOf(error: DraftyError): string | undefined {
       return `to bring it back, register it again: drafty client register ${hinted.node} HOST:PEER:CLIENT`;
     case "refused":
       return hinted.refusal === "notU64" ? "drafty client put K N --as u64 makes it one" : undefined;
+    case "outcomeUnknown":
+      return "a write that had a --guid is safe to repeat with the same one";
     case "badRequest":
     case "notNow":
       return hintOfRefusal(hinted.reason);

@@ -112,7 +112,9 @@ export class Pursuit {
 
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, user } = this.#call;
-    if (pages?.isBegun === true && !isFinal(request, outcome)) throw brokenOff(server, outcome);
+    if (pages?.isBegun === true && !isFinal(request, outcome)) {
+      throw this.#shared.servers.isClosed ? closed() : brokenOff(server, outcome);
+    }
     const attempt = attemptOf(request, outcome);
     const decision = this.#progress.after(server, attempt);
     this.#noteTrouble(server, attempt);
@@ -165,7 +167,7 @@ export class Pursuit {
     if (servers.isClosed) {
       throw mayHaveTakenEffect
         ? new OutcomeUnknownError("the client was closed, outcome unknown: the write may have taken effect")
-        : new ClientClosedError("the client was closed");
+        : closed();
     }
     const leftMs = limits.deadlineMs - servers.turnMs;
     if (leftMs <= 0) throw troubles.timedOut(limits.timeoutMs, beganMs(limits), mayHaveTakenEffect);
@@ -197,6 +199,10 @@ export class Pursuit {
 
 function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
   return deadlineMs - timeoutMs;
+}
+
+function closed(): ClientClosedError {
+  return new ClientClosedError("the client was closed");
 }
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */

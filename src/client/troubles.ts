@@ -49,7 +49,7 @@ export class Troubles {
     if (mayHaveTakenEffect) {
       return new OutcomeUnknownError(
         `timed out ${after}, outcome unknown: the write may have taken effect; ` +
-          "the same write with the same id is safe to repeat",
+          "look what is there before you write again",
       );
     }
     if (kinds.has("noSpace")) {

@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
-import { DraftyClient, NoAnswerError, TooSlowError } from "../../src/client/mod.ts";
+import { ClientClosedError, DraftyClient, NoAnswerError, TooSlowError } from "../../src/client/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
 
@@ -74,6 +74,14 @@ newsTest(
     await lost;
   },
 );
+
+newsTest("a subscription whose client is closed says so, and blames no node", [told(1)], async (client) => {
+  const walk = client.subscribe("all");
+  await walk.next();
+  const next = walk.next();
+  client.close();
+  await assertRejects(() => next, ClientClosedError);
+});
 
 newsTest(
   "who walks too slowly loses the subscription, and has all up to there",
