@@ -5,7 +5,7 @@
  * @module
  */
 import type { Configuration } from "../../packraft/mod.ts";
-import { ClientError, nameOf, OtherClusterError } from "../client/mod.ts";
+import { ClientError, nameOf, NotNowError, OtherClusterError } from "../client/mod.ts";
 import { hasPast, type Log, type NodeOptions, TroubleLog } from "../node/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
@@ -79,7 +79,9 @@ async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions)
   if (clusterId !== config.clusterId) refuse(`"${clusterId}"`, `"${config.clusterId}"`);
   // Many clusters keep the default name.
   const { idPin = clusterUid } = config;
-  if (clusterUid !== "" && clusterUid !== idPin) refuse(`with the uid ${clusterUid}`, `id_pin ${idPin}`);
+  if (clusterUid === idPin) return;
+  if (clusterUid === "") throw new NotNowError("the node to join does not know the uid of its cluster yet");
+  refuse(`with the uid ${clusterUid}`, `id_pin ${idPin}`);
 }
 
 function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {

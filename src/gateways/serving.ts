@@ -6,10 +6,13 @@
  */
 import {
   type BareNode,
+  directoryErrorOf,
   type Log,
   memorySharesOf,
   type NodeEnd,
   type NodeOptions,
+  requireDataDirectory,
+  requireOption,
   type RunningNode,
   TroubleLog,
 } from "../node/mod.ts";
@@ -60,7 +63,34 @@ export interface ServingOptions extends NodeOptions {
  * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
  */
 export async function startNode(options: ServingOptions): Promise<RunningNode> {
-  const log = options.log ?? lineLog();
+  const { dataDirectory, config, join } = options;
+  requireDataDirectory("startNode", dataDirectory);
+  requireOption("startNode", "config", Array.isArray(config?.nodes), "what parseClusterConfig returns");
+  requireOption(
+    "startNode",
+    "join",
+    join === undefined || typeof join?.members === "function",
+    "a DraftyClient",
+  );
+  try {
+    return await startWithAccess(options, harmless(options.log ?? lineLog()));
+  } catch (error) {
+    throw directoryErrorOf(error, dataDirectory);
+  }
+}
+
+/** A node logs from its timers and sockets. An error of the program's log would end the whole process from there. */
+function harmless(log: Log): Log {
+  return (line, details) => {
+    try {
+      log(line, details);
+    } catch {
+      // There is nowhere left to tell it.
+    }
+  };
+}
+
+async function startWithAccess(options: ServingOptions, log: Log): Promise<RunningNode> {
   const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
   const members = options.join && await membersToJoin(options.join, options, tell);
   const { access, stop } = await followedAccess(options.config, tell);

@@ -94,11 +94,15 @@ export function writeNewBeginning(
     });
     directory.sync();
     const writer = directory.beginSnapshot({ index, term });
-    for (const page of store.snapshotPages()) {
-      writer.write(page);
-      onPage?.(writer.writtenBytes);
+    try {
+      for (const page of store.snapshotPages()) {
+        writer.write(page);
+        onPage?.(writer.writtenBytes);
+      }
+      writer.finish();
+    } finally {
+      writer.abort(); // closes its file if the machine or the disk has failed
     }
-    writer.finish();
   } finally {
     directory.close();
   }

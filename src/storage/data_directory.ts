@@ -104,12 +104,11 @@ export class DataDirectory implements DurableStorage {
         throw error;
       }
     } catch (error) {
-      if (error instanceof FileSystemError) throw toStorageError(error, path);
       // There is no node yet that could wait for room.
       if (error instanceof StorageFullError && error.cause instanceof FileSystemError) {
         throw new StorageIoError(error.cause);
       }
-      throw error;
+      throw directoryErrorOf(error, path);
     }
   }
 
@@ -207,8 +206,12 @@ function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
   }
 }
 
-/** What the operating system refuses before anything is written is the directory's fault, not the disk's. */
-function toStorageError(error: FileSystemError, path: string): DataDirectoryError | StorageIoError {
+/**
+ * The error to throw for one that came while the directory at `path` was opened. What the operating system refuses
+ * before anything is written is the directory's fault, not the disk's.
+ */
+export function directoryErrorOf(error: unknown, path: string): unknown {
+  if (!(error instanceof FileSystemError)) return error;
   if (error.code === "io" || error.code === "noSpace") return new StorageIoError(error);
   return new DataDirectoryError(
     path,

@@ -1,12 +1,13 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
-import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects, assertStringIncludes, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import { ClientClosedError, DraftyClient, OtherClusterError } from "../../src/client/mod.ts";
-import { parseClusterConfig } from "../../src/config/mod.ts";
+import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { StorageError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
@@ -147,6 +148,39 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
     OtherClusterError,
     `with the uid ${clusterUid}, and this one to id_pin ${idPin} (shop.toml)`,
   );
+});
+
+testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
+  await using fixture = new Fixture();
+  const toml = `[cluster]\nid_pin = "${"ab".repeat(16)}"\n` +
+    `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`;
+  const config = parseClusterConfig(toml, "shop.toml");
+  const uids = ["", "", "cd".repeat(16)];
+  const join = {
+    status: () => Promise.resolve({ clusterId: config.clusterId, clusterUid: uids.shift() ?? "" }),
+    members: () => fail("it asks a stranger for the members"),
+    explain: () => fail("it asks a stranger for the members"),
+  };
+  await assertRejects(() => fixture.start("new", { config, join }), OtherClusterError, "with the uid cdcd");
+});
+
+testOnLoopback(
+  "an option of the wrong type is named, and a directory that cannot be has a code",
+  async () => {
+    await using fixture = new Fixture();
+    const wrong = { dataDirectory: new URL("file:///tmp"), config: "cluster.toml", join: "localhost:9001" };
+    for (const [field, value] of Object.entries(wrong)) {
+      const error = await assertRejects(() => fixture.start("new", { [field]: value }), ConfigError, field);
+      assertEquals(error.field, field);
+    }
+    await assertRejects(() => fixture.start("x".repeat(300), {}), StorageError);
+  },
+);
+
+testOnLoopback("a log that throws ends neither the node nor the program", async () => {
+  await using fixture = new Fixture();
+  await fixture.start("first", { node: 1, machine: new Counter(), log: () => fail("the log is closed") });
+  assertEquals(decoder.decode((await fixture.client.submit("2")).result), "2");
 });
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {

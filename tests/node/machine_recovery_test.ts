@@ -1,5 +1,5 @@
 /** What docs/machines.md advises when a cluster with a machine of its own cannot go on: `recoverDirectory`. */
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import {
   DraftyError,
@@ -13,6 +13,9 @@ import {
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
+import { ReplicatedState } from "../../src/machine/mod.ts";
+import { SimDisk } from "../../src/platform/virtual/disk.ts";
+import { readSurvivor, writeNewBeginning } from "../../src/replica/sole_survivor.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
 
@@ -107,3 +110,17 @@ testOnLoopback(
     assertEquals(decoder.decode(machine.query()[0]), "8");
   },
 );
+
+testOnLoopback("a recovery whose machine fails to capture leaves no file open", async () => {
+  await using pair = new Pair();
+  const nodes = [await pair.start(1), await pair.start(2)];
+  using client = pair.connect();
+  await client.submit("5");
+  await Promise.all(nodes.map((node) => node.stop()));
+  const machine = Object.assign(new Counter(), { capture: () => fail("no pages") });
+  const survivor = readSurvivor(new DenoFileSystem(), `${pair.directory}/1`, new ReplicatedState(machine));
+  const disk = new SimDisk({ random: () => 0 });
+  const beginning = { clusterUid: "0".repeat(32), drawId: () => new Uint8Array(16) };
+  assertThrows(() => writeNewBeginning(disk, "new", survivor, beginning), DraftyError, "no pages");
+  assertEquals([...disk.handles], []);
+});

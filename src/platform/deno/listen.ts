@@ -213,9 +213,10 @@ export function listenErrorOf(error: unknown, host: string, port: number, purpos
         "same, say where to listen",
     );
   }
-  return new ListenError(
-    `${address} cannot be opened: ${reasonOf(error)}; give an address of this machine and a free port`,
-  );
+  const fix = error instanceof Deno.errors.NotCapable
+    ? "let the program use the network"
+    : "give an address of this machine and a free port";
+  return new ListenError(`${address} cannot be opened: ${reasonOf(error)}; ${fix}`);
 }
 
 function reasonOf(error: unknown): string {

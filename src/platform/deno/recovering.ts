@@ -5,6 +5,7 @@
  */
 import { hasPast, storeOf } from "../../node/node_beginning.ts";
 import type { NodeOptions } from "../../node/node_options.ts";
+import { requireDataDirectory } from "../../node/option_checks.ts";
 import {
   finishReplacing,
   prepareNewPath,
@@ -14,6 +15,7 @@ import {
   type Survivor,
   writeNewBeginning,
 } from "../../replica/sole_survivor.ts";
+import { directoryErrorOf } from "../../storage/data_directory.ts";
 import { CorruptLogError, DataDirectoryError, IdentityError } from "../../storage/errors.ts";
 import { type FileSystem, FileSystemError } from "../../storage/file_system.ts";
 import { DenoFileSystem } from "./deno_file_system.ts";
@@ -55,8 +57,17 @@ export interface Recovery {
  * was. After an error of the disk, call it again.
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
-  const { dataDirectory, lostClusterUid } = options;
-  const path = nameOfDirectory(dataDirectory);
+  requireDataDirectory("recoverDirectory", options.dataDirectory);
+  const path = nameOfDirectory(options.dataDirectory);
+  try {
+    return recoverAt(path, options);
+  } catch (error) {
+    throw directoryErrorOf(error, path);
+  }
+}
+
+function recoverAt(path: string, options: RecoveryOptions): Recovery | undefined {
+  const { lostClusterUid } = options;
   const files = new DenoFileSystem();
   if (finishReplacing(files, path)) return undefined;
   using _lock = lockForRecovery(files, path);
