@@ -74,7 +74,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    * other bytes than the first, with a checksum that fits.
    */
   lent(this: void, command: Uint8Array): Uint8Array {
-    return command.slice();
+    return new Uint8Array(command); // not slice(): that of a Buffer shares its memory
   }
 
   /** The index of the last entry applied. */
