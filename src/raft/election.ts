@@ -12,6 +12,7 @@ import type {
 } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
 import { isRemoved, maybeTellRemoved, noteRemoved } from "./departures.ts";
+import { maybeEndLife } from "./lives.ts";
 import { maybeAskAnew } from "./moved_cluster.ts";
 import type { ServerState } from "./state.ts";
 import type { Candidate, PreCandidate } from "./role.ts";
@@ -67,6 +68,7 @@ function giveUpLeader(state: ServerState): void {
   }
   maybeTellRemoved(state);
   maybeAskAnew(state);
+  maybeEndLife(state);
   failTransfers(state);
   state.resetElectionTimer();
 }

@@ -72,6 +72,16 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
 }
 
 /**
+ * A voter without a leader, whose own log has a later life of it. It may not stand, so it asks nothing that would make
+ * another tell it. Yet it would go on calling itself whole, and servers with copied files would wait for it to lead.
+ */
+export function maybeEndLife(state: ServerState): void {
+  const life = memberOf(state.configuration, state.id)?.life ?? 0;
+  if (state.role.name === "rejoining" || !state.isVoter || life <= state.life) return;
+  becomeRejoining(state, "lost", `its own log says that it has begun anew with entry ${life}`);
+}
+
+/**
  * A follower says that its log ends before what it has acknowledged. This may be an old answer, so the leader asks once
  * more, in a later round. If the follower says it again, its disk was put back to an earlier state.
  */

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { isNewer, memberOf, votersOf } from "./configurations.ts";
+import { isNewer, votersOf } from "./configurations.ts";
 import {
   becomeRejoining,
   configurationsInPlay,
@@ -54,9 +54,7 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
     : `the whole cluster was moved, and the log that has most ends with entry ${furthest.index}`;
   // This may be the directory of an earlier life. The server owes what it did in the later life, like all else that it
   // lacks.
-  // If its log has most, every later leader has that log too, and a life that it notes is as good as committed.
-  const notedLife = furthest === own ? memberOf(state.configuration, state.id)?.life ?? 0 : 0;
-  state.life = Math.max(state.life, notedLife, ...answers.map(({ life }) => life));
+  state.life = Math.max(state.life, ...answers.map(({ life }) => life));
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
 }
 

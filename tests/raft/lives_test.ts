@@ -188,9 +188,9 @@ Deno.test("as long as its new life may yet be gone from the log, nobody is told 
   assertEquals([server.view.leader, memberOf(server, 3)?.life], [3, 0], "but it may lead");
 });
 
-Deno.test("a server does not stand if its own log has a later life of it: its vote would be that of an earlier one", () => {
+Deno.test("a server whose own log has a later life of it does not stand, and asks to begin anew", () => {
   const begun = (member: Member) => member.id === 3 ? { ...member, life: 2, admission: ROUND } : member;
-  for (const [life, role] of [[0, "follower"], [2, "preCandidate"]] as const) {
+  for (const [life, role] of [[0, "rejoining"], [2, "preCandidate"]] as const) {
     const server = new TestServer(3, VOTERS, {
       entries: [noop(1, 1), membersEntry(2, 1, VOTERS, [], begun)],
       hardState: { currentTerm: 1, votedFor: 0, life },

@@ -1,9 +1,8 @@
 /** A server that may have forgotten something (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
-import type { Member, RaftEvent } from "../../src/raft/mod.ts";
+import type { RaftEvent } from "../../src/raft/mod.ts";
 import { Forgetful, type ForgetfulOptions, withLife } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
-import { membersEntry } from "./members.ts";
 import {
   appendRequest,
   logOf,
@@ -278,17 +277,6 @@ Deno.test("the directory of an earlier life goes on in the newest one that the o
   node.answer(2, 4, "copied", { life: 7, lastLogIndex: 9, lastLogTerm: 2 });
   node.answer(3, 4, "copied");
   assertEquals([node.view.role, node.view.life], ["follower", 7]);
-});
-
-Deno.test("and in the one that only its own log has, if that log has most: else nobody could stand", () => {
-  const begun = (member: Member) => member.id === 1 ? { ...member, life: 2, admission: 77 } : member;
-  const entries = [noop(1, 1), membersEntry(2, 1, [1, 2, 3], [], begun)];
-  for (const [lastLogTerm, life] of [[1, 2], [2, 0]] as const) {
-    const node = new Forgetful("copied", { entries, hardState: { currentTerm: 1, votedFor: 0 } });
-    node.wait(ELECTION_MAX_MS);
-    for (const from of [2, 3]) node.answer(from, 4, "copied", { lastLogIndex: 1, lastLogTerm });
-    assertEquals([node.view.role, node.view.life], ["follower", life]);
-  }
 });
 
 Deno.test("members who came after the files were saved are asked when they speak, and not waited for without end", () => {

@@ -104,6 +104,41 @@ export const QUESTION_SCENARIOS = [
     c.expectSame("x", c.get("x"), "2");
   }),
 
+  scenario("earlier-life-has-most", {
+    nodes: 3,
+    says: "servers with copied files do not wait for an earlier life to lead, though its log has most",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "1");
+    c.settle();
+    c.directories.backUp(1);
+    // What is meant for the new life of node 3 reaches the old one.
+    const entries = c.hold((message, _from, to) => hasEntries(message) && to === 3);
+    c.directories.exchange(3);
+    c.restart(3);
+    c.until("node 3 has begun anew", () => (c.view(3)?.life ?? 0) > 0);
+    const others = c.drop((message, _from, to) => hasEntries(message) && to === 2);
+    c.beginPut("y", "1", { at: 1 });
+    c.advance(120);
+    c.directories.exchange(3);
+    c.restart(3);
+    entries.release();
+    c.advance(20);
+    const ends = [2, 3].map((node) => c.view(node)?.lastLogIndex ?? 0);
+    c.expect(
+      "the old life has more than node 2",
+      c.view(3)?.life === 0 && ends[1] === (ends[0] ?? 0) + 1,
+      ends,
+    );
+    c.directories.backUp(2);
+    for (const node of [1, 2]) c.directories.putBack(node, "copies");
+    others.end();
+    c.restart(1, 2);
+    c.elect();
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
   scenario("volume-comes-and-goes", {
     nodes: 3,
     says: "a node starts now with one directory, now with another, while the others restart and lose entries",
