@@ -63,7 +63,7 @@ export interface ServingOptions extends NodeOptions {
  * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
  */
 export async function startNode(options: ServingOptions): Promise<RunningNode> {
-  const { dataDirectory, config, join } = options;
+  const { dataDirectory, config, join, node, log = lineLog() } = options;
   requireDataDirectory("startNode", dataDirectory);
   requireOption("startNode", "config", Array.isArray(config?.nodes), "what parseClusterConfig returns");
   requireOption(
@@ -72,8 +72,10 @@ export async function startNode(options: ServingOptions): Promise<RunningNode> {
     join === undefined || typeof join?.members === "function",
     "a DraftyClient",
   );
+  requireOption("startNode", "node", typeof node === "number", "its id, as a number");
+  requireOption("startNode", "log", typeof log === "function", "a function that takes a line");
   try {
-    return await startWithAccess(options, harmless(options.log ?? lineLog()));
+    return await startWithAccess(options, harmless(log));
   } catch (error) {
     throw directoryErrorOf(error, dataDirectory);
   }
@@ -83,7 +85,8 @@ export async function startNode(options: ServingOptions): Promise<RunningNode> {
 function harmless(log: Log): Log {
   return (line, details) => {
     try {
-      log(line, details);
+      const result: unknown = log(line, details);
+      if (result instanceof Promise) result.catch(() => {});
     } catch {
       // There is nowhere left to tell it.
     }

@@ -168,20 +168,38 @@ testOnLoopback(
   "an option of the wrong type is named, and a directory that cannot be has a code",
   async () => {
     await using fixture = new Fixture();
-    const wrong = { dataDirectory: new URL("file:///tmp"), config: "cluster.toml", join: "localhost:9001" };
+    const wrong = {
+      dataDirectory: new URL("file:///tmp"),
+      config: "cluster.toml",
+      join: "localhost:9001",
+      node: "1",
+      log: console,
+      levels: "v2",
+    };
     for (const [field, value] of Object.entries(wrong)) {
-      const error = await assertRejects(() => fixture.start("new", { [field]: value }), ConfigError, field);
+      const error = await assertRejects(
+        () => fixture.start("new", { node: 1, [field]: value }),
+        ConfigError,
+        field,
+      );
       assertEquals(error.field, field);
     }
     await assertRejects(() => fixture.start("x".repeat(300), {}), StorageError);
   },
 );
 
-testOnLoopback("a log that throws ends neither the node nor the program", async () => {
-  await using fixture = new Fixture();
-  await fixture.start("first", { node: 1, machine: new Counter(), log: () => fail("the log is closed") });
-  assertEquals(decoder.decode((await fixture.client.submit("2")).result), "2");
-});
+for (
+  const [what, log] of [["throws", () => fail("closed")], [
+    "rejects",
+    () => Promise.reject(new Error("closed")),
+  ]] as const
+) {
+  testOnLoopback(`a log that ${what} ends neither the node nor the program`, async () => {
+    await using fixture = new Fixture();
+    await fixture.start("first", { node: 1, machine: new Counter(), log });
+    assertEquals(decoder.decode((await fixture.client.submit("2")).result), "2");
+  });
+}
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();
