@@ -42,7 +42,7 @@ export function maybeBeginLife(state: ServerState, node: NodeId, request: Rejoin
   beginAnew(state, state.role, node);
 }
 
-/** Whether the question was asked after the present life of `node` began, and after the last heartbeat that this life has answered. */
+/** Whether the question was asked after the present life of `node` began, and after it last answered a heartbeat. */
 function isStillAsked(
   state: ServerState,
   leader: Leader,

@@ -123,6 +123,7 @@ export const QUESTION_SCENARIOS = [
     c.advance(120);
     c.directories.exchange(3);
     c.restart(3);
+    const notices = c.drop((message) => message.type === "LifeNotice");
     entries.release();
     c.advance(20);
     const ends = [2, 3].map((node) => c.view(node)?.lastLogIndex ?? 0);
@@ -134,6 +135,7 @@ export const QUESTION_SCENARIOS = [
     c.directories.backUp(2);
     for (const node of [1, 2]) c.directories.putBack(node, "copies");
     others.end();
+    notices.end();
     c.restart(1, 2);
     c.elect();
     c.expectSame("x", c.get("x"), "1");
