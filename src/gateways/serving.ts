@@ -11,8 +11,7 @@ import {
   memorySharesOf,
   type NodeEnd,
   type NodeOptions,
-  requireDataDirectory,
-  requireOption,
+  requireOptions,
   type RunningNode,
   TroubleLog,
 } from "../node/mod.ts";
@@ -63,21 +62,11 @@ export interface ServingOptions extends NodeOptions {
  * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
  */
 export async function startNode(options: ServingOptions): Promise<RunningNode> {
-  const { dataDirectory, config, join, node, log = lineLog() } = options;
-  requireDataDirectory("startNode", dataDirectory);
-  requireOption("startNode", "config", Array.isArray(config?.nodes), "what parseClusterConfig returns");
-  requireOption(
-    "startNode",
-    "join",
-    join === undefined || typeof join?.members === "function",
-    "a DraftyClient",
-  );
-  requireOption("startNode", "node", typeof node === "number", "its id, as a number");
-  requireOption("startNode", "log", typeof log === "function", "a function that takes a line");
+  requireOptions("startNode", options, ["config", "node", "dataDirectory", "levels", "join", "log"]);
   try {
-    return await startWithAccess(options, harmless(log));
+    return await startWithAccess(options, harmless(options.log ?? lineLog()));
   } catch (error) {
-    throw directoryErrorOf(error, dataDirectory);
+    throw directoryErrorOf(error, options.dataDirectory);
   }
 }
 

@@ -18,7 +18,6 @@ import { surveyDirectory } from "../storage/directory_survey.ts";
 import { DataDirectoryError } from "../storage/errors.ts";
 import type { FileSystem } from "../storage/file_system.ts";
 import type { NodeOptions } from "./node_options.ts";
-import { requireOption } from "./option_checks.ts";
 import type { Platform } from "./platform.ts";
 
 /** The first members: those that a running cluster has told, else those of the configuration file. */
@@ -55,7 +54,6 @@ export function storeOf(
     ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchHistoryBytes)
     : new ReplicatedState(machine);
   const levels = given ?? store.levels;
-  requireOption("startNode", "levels", Array.isArray(levels), "an array of versions");
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);
   for (const [at, version] of levels.entries()) requireName(`levels[${at}]`, version, MAX_VERSION_BYTES);
   if (levels.length > MAX_LEVELS) {

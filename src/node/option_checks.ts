@@ -5,14 +5,44 @@
  * @module
  */
 import { ConfigError } from "../config/errors.ts";
+import { shownKind } from "../machine/mod.ts";
 
-/** @throws ConfigError unless the option `field` of the function `caller` is as `wanted` says */
-export function requireOption(caller: string, field: string, isRight: boolean, wanted: string): void {
-  if (!isRight) {
-    throw new ConfigError(caller, `${field} is missing or of the wrong type; give ${wanted}`, { field });
-  }
-}
+/** What an option has to be, and how people are told so. */
+const OPTIONS = {
+  dataDirectory: {
+    isRight: (path) => typeof path === "string" && path !== "",
+    wanted: "a path, as a text that is not empty",
+  },
+  config: {
+    isRight: (config) => Array.isArray(Object(config).nodes),
+    wanted: "what parseClusterConfig returns",
+  },
+  node: { isRight: (id) => typeof id === "number", wanted: "its id, as a number" },
+  join: {
+    isRight: (client) => client === undefined || "members" in Object(client),
+    wanted: "a DraftyClient",
+  },
+  log: {
+    isRight: (log) => log === undefined || typeof log === "function",
+    wanted: "a function that takes a line",
+  },
+  levels: {
+    isRight: (levels) => levels === undefined || Array.isArray(levels),
+    wanted: "an array of versions",
+  },
+} satisfies Record<string, { isRight(value: unknown): boolean; wanted: string }>;
 
-export function requireDataDirectory(caller: string, path: unknown): void {
-  requireOption(caller, "dataDirectory", typeof path === "string" && path !== "", "a path, as a string");
+type OptionName = keyof typeof OPTIONS;
+
+/** @throws ConfigError unless each of these options of the function `caller` has the right type */
+export function requireOptions(
+  caller: string,
+  options: { readonly [name in OptionName]?: unknown },
+  names: readonly OptionName[],
+): void {
+  const field = names.find((name) => !OPTIONS[name].isRight(options[name]));
+  if (field === undefined) return;
+  throw new ConfigError(caller, `${field} is ${shownKind(options[field])}; give ${OPTIONS[field].wanted}`, {
+    field,
+  });
 }

@@ -5,7 +5,7 @@
  */
 import { hasPast, storeOf } from "../../node/node_beginning.ts";
 import type { NodeOptions } from "../../node/node_options.ts";
-import { requireDataDirectory } from "../../node/option_checks.ts";
+import { requireOptions } from "../../node/option_checks.ts";
 import {
   finishReplacing,
   prepareNewPath,
@@ -57,7 +57,7 @@ export interface Recovery {
  * was. After an error of the disk, call it again.
  */
 export function recoverDirectory(options: RecoveryOptions): Recovery | undefined {
-  requireDataDirectory("recoverDirectory", options.dataDirectory);
+  requireOptions("recoverDirectory", options, ["dataDirectory", "levels"]);
   const path = nameOfDirectory(options.dataDirectory);
   try {
     return recoverAt(path, options);
