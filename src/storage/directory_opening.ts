@@ -141,9 +141,14 @@ export function openDirectory(
     mustRejoin: recall === "lost",
     voided: mustBegin ? garbage : [],
   });
-  if (!mustBegin) { for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one)); }
-  // The time in the mark shows that this node itself changed the file, by cutting it.
-  if (!mustBegin && log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
+  try {
+    if (!mustBegin) { for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one)); }
+    // The time in the mark shows that this node itself changed the file, by cutting it.
+    if (!mustBegin && log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
+  } catch (error) {
+    writeAheadLog.close(); // the disk has failed, so this writes nothing
+    throw error;
+  }
   return {
     recovered: {
       hardState: log.hardState,
