@@ -7,6 +7,7 @@
 import {
   type BareNode,
   directoryErrorOf,
+  harmlessLog,
   type Log,
   memorySharesOf,
   type NodeEnd,
@@ -64,22 +65,10 @@ export interface ServingOptions extends NodeOptions {
 export async function startNode(options: ServingOptions): Promise<RunningNode> {
   requireOptions("startNode", options, ["config", "node", "dataDirectory", "levels", "join", "log"]);
   try {
-    return await startWithAccess(options, harmless(options.log ?? lineLog()));
+    return await startWithAccess(options, harmlessLog(options.log ?? lineLog()));
   } catch (error) {
     throw directoryErrorOf(error, options.dataDirectory);
   }
-}
-
-/** A node logs from its timers and sockets. An error of the program's log would end the whole process from there. */
-function harmless(log: Log): Log {
-  return (line, details) => {
-    try {
-      const result: unknown = log(line, details);
-      if (result instanceof Promise) result.catch(() => {});
-    } catch {
-      // There is nowhere left to tell it.
-    }
-  };
 }
 
 async function startWithAccess(options: ServingOptions, log: Log): Promise<RunningNode> {

@@ -21,5 +21,6 @@ export type {
 export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../console/mod.ts";
 export { TroubleLog } from "./trouble_log.ts";
 export type { LocalConnection } from "./local_port.ts";
+export { harmlessLog } from "./harmless_log.ts";
 export { requireOptions } from "./option_checks.ts";
 export { directoryErrorOf } from "../storage/data_directory.ts";

@@ -141,13 +141,15 @@ export function openDirectory(
     mustRejoin: recall === "lost",
     voided: mustBegin ? garbage : [],
   });
-  try {
-    if (!mustBegin) { for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one)); }
-    // The time in the mark shows that this node itself changed the file, by cutting it.
-    if (!mustBegin && log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
-  } catch (error) {
-    writeAheadLog.close(); // the disk has failed, so this writes nothing
-    throw error;
+  if (!mustBegin) {
+    try {
+      for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one));
+      // The time in the mark shows that this node itself changed the file, by cutting it.
+      if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
+    } catch (error) {
+      writeAheadLog.close(); // the disk has failed, so this writes nothing
+      throw error;
+    }
   }
   return {
     recovered: {

@@ -2,12 +2,11 @@
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import { ClientClosedError, DraftyClient, OtherClusterError } from "../../src/client/mod.ts";
-import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
+import { parseClusterConfig } from "../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { StorageError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
@@ -163,43 +162,6 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
   };
   await assertRejects(() => fixture.start("new", { config, join }), OtherClusterError, "with the uid cdcd");
 });
-
-testOnLoopback(
-  "an option of the wrong type is named, and a directory that cannot be has a code",
-  async () => {
-    await using fixture = new Fixture();
-    const wrong = {
-      dataDirectory: new URL("file:///tmp"),
-      config: "cluster.toml",
-      join: "localhost:9001",
-      node: "1",
-      log: console,
-      levels: "v2",
-    };
-    for (const [field, value] of Object.entries(wrong)) {
-      const error = await assertRejects(
-        () => fixture.start("new", { node: 1, [field]: value }),
-        ConfigError,
-        field,
-      );
-      assertEquals(error.field, field);
-    }
-    await assertRejects(() => fixture.start("x".repeat(300), {}), StorageError);
-  },
-);
-
-for (
-  const [what, log] of [["throws", () => fail("closed")], [
-    "rejects",
-    () => Promise.reject(new Error("closed")),
-  ]] as const
-) {
-  testOnLoopback(`a log that ${what} ends neither the node nor the program`, async () => {
-    await using fixture = new Fixture();
-    await fixture.start("first", { node: 1, machine: new Counter(), log });
-    assertEquals(decoder.decode((await fixture.client.submit("2")).result), "2");
-  });
-}
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();

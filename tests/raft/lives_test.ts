@@ -180,6 +180,8 @@ Deno.test("an earlier life is not listened to, and told that it has forgotten so
 
 Deno.test("as long as its new life may yet be gone from the log, nobody is told to forget anything", () => {
   const server = knowingServer(1);
+  server.step({ kind: "message", from: 3, life: 0, message: preVoteRequest(9, 9, 9) });
+  assertEquals(server.settle().messages.map(({ message }) => message.type), ["PreVoteResponse"]);
   server.step({ kind: "message", from: 3, life: 0, message: voteResponse(9) });
   assertEquals([server.settle().messages, server.view.currentTerm], [[], 1], "its answers count for nothing");
   const message = appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1, entries: [noop(2, 2)] });
