@@ -3,9 +3,12 @@
  *
  * @module
  */
+import type { PreVoteResponse, RequestVoteResponse } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
 import type { ServerState } from "./state.ts";
 import { handOverAndLeave } from "./transfer.ts";
+import { becomeFollower } from "./transitions.ts";
+import type { NodeId } from "./types.ts";
 
 /** A leader lets another server lead when the committed configuration no longer has it as a member. */
 export function maybeLeave(state: ServerState): void {
@@ -31,8 +34,36 @@ export function maybeNoteRemoved(state: ServerState, leaderCommit: number): void
   maybeTellRemoved(state);
 }
 
+/**
+ * Asks the voters whether this server is still a member. Only the leader that removes a server tells it so, and only
+ * for a while. A candidate hears it with the refusals. One that may not stand, such as a learner, would wait for ever.
+ * So it asks for a pre-vote too, but in a term that has begun: a voter in that term refuses, and says why.
+ */
+export function maybeAskIfRemoved(state: ServerState): void {
+  const { id, currentTerm: term, role } = state;
+  if (role.name !== "follower" || term === 0 || isRemoved(state)) return;
+  // A server that owes entries asks more than this (`maybeAskAnew`).
+  if (state.isInDebt || memberOf(state.configuration, id) === undefined) return;
+  for (const to of state.voters) {
+    if (to !== id) state.outbox.send({ to, message: { type: "PreVoteRequest", term, ...state.logEnd } });
+  }
+}
+
+/** Takes a voter's word that this server was removed, unless the voter has merely not heard yet that it is a member. */
+export function maybeBelieveRemoved(
+  state: ServerState,
+  from: NodeId,
+  { refusal, configurationIndex: index }: PreVoteResponse | RequestVoteResponse,
+): void {
+  const { newest } = state.configurations;
+  const isNews = index > newest.index || (index === newest.index && memberOf(newest, state.id) === undefined);
+  if (refusal !== "removed" || !isNews) return;
+  noteRemoved(state, index);
+  becomeFollower(state, state.currentTerm, 0, `node ${from} says that it was removed by entry ${index}`);
+}
+
 /** Notes that this server was removed by the entry at `index`. From now on it does not stand for election. */
-export function noteRemoved(state: ServerState, index: number): void {
+function noteRemoved(state: ServerState, index: number): void {
   if (state.removal?.index === index) return;
   state.removal = { index, sinceMs: state.nowMs, waits: 0, isTold: false };
 }

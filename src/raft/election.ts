@@ -11,7 +11,7 @@ import type {
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
 import { memberOf } from "./configurations.ts";
-import { isRemoved, maybeTellRemoved, noteRemoved } from "./departures.ts";
+import { isRemoved, maybeAskIfRemoved, maybeBelieveRemoved, maybeTellRemoved } from "./departures.ts";
 import { maybeEndLife } from "./lives.ts";
 import { maybeAskAnew } from "./moved_cluster.ts";
 import type { ServerState } from "./state.ts";
@@ -69,6 +69,7 @@ function giveUpLeader(state: ServerState): void {
   maybeTellRemoved(state);
   maybeAskAnew(state);
   maybeEndLife(state);
+  maybeAskIfRemoved(state);
   failTransfers(state);
   state.resetElectionTimer();
 }
@@ -150,8 +151,12 @@ export function handleRequestVoteRequest(
 }
 
 export function handlePreVoteResponse(state: ServerState, from: NodeId, response: PreVoteResponse): void {
-  if (state.role.name !== "preCandidate" || response.requestTerm !== state.currentTerm + 1) return;
-  countVote(state, state.role, from, response);
+  const { role, currentTerm } = state;
+  if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
+    countVote(state, role, from, response);
+  } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
+    maybeBelieveRemoved(state, from, response); // it has not stood, but asked
+  }
 }
 
 export function handleRequestVoteResponse(
@@ -169,25 +174,14 @@ function countVote(
   state: ServerState,
   role: PreCandidate | Candidate,
   from: NodeId,
-  { voteGranted, refusal, configurationIndex }: PreVoteResponse | RequestVoteResponse,
+  response: PreVoteResponse | RequestVoteResponse,
 ): void {
-  if (voteGranted) {
+  if (response.voteGranted) {
     role.granted.push(from);
     return maybeWin(state);
   }
-  role.refused.set(from, refusal);
-  // This server was not removed if the voter has merely not heard yet of a configuration that names it.
-  const { newest } = state.configurations;
-  const isNews = configurationIndex > newest.index ||
-    (configurationIndex === newest.index && memberOf(newest, state.id) === undefined);
-  if (refusal !== "removed" || !isNews) return;
-  noteRemoved(state, configurationIndex);
-  becomeFollower(
-    state,
-    state.currentTerm,
-    0,
-    `node ${from} says that it was removed by entry ${configurationIndex}`,
-  );
+  role.refused.set(from, response.refusal);
+  maybeBelieveRemoved(state, from, response);
 }
 
 /** Goes on as soon as a quorum is in favour. */
