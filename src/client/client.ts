@@ -200,8 +200,9 @@ export class DraftyClient {
 
   /**
    * What happens in that state machine from now on, as far as the question asks for it. One node tells it. The loop
-   * ends when the machine has nothing more to tell. It fails if the node goes away, and with `TooSlowError` if more
-   * than 256 responses wait for it. `serverNumber` says which server to ask first, counted from 0; by default the leader.
+   * ends when the machine has nothing more to tell. It fails if the node goes away or is cut off from the others, and
+   * with `TooSlowError` if more than 256 responses wait for it. `serverNumber` says which server to ask first, counted
+   * from 0; by default the leader.
    */
   async *subscribe(
     question: Uint8Array | string,

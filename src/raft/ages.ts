@@ -30,6 +30,10 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
 
+/** A state that is older than both of these is not merely late: an election or a slow disk takes less. */
+const OUT_OF_TOUCH_MS = 5_000;
+const OUT_OF_TOUCH_TIMEOUTS = 10;
+
 // --------------------------------------------------------------------------------------- the leader
 
 /** A server that follows this leader has read its clock. */
@@ -105,4 +109,10 @@ function freshen(state: ServerState, sinceMs: number): void {
 /** How old the state may be; undefined if this server has never had all that was committed. */
 export function ageMsOf({ currentMs, steadyMs }: ServerState): number | undefined {
   return currentMs === undefined ? undefined : steadyMs - currentMs;
+}
+
+/** Whether this server has not known for long what is committed. One that has never known it counts from its start. */
+export function isOutOfTouch({ currentMs = 0, steadyMs, options }: ServerState): boolean {
+  const limitMs = Math.max(OUT_OF_TOUCH_MS, OUT_OF_TOUCH_TIMEOUTS * options.electionTimeoutMs.max);
+  return steadyMs - currentMs > limitMs;
 }

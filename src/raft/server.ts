@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { ageMsOf, maybeFreshen, readOwnClock } from "./ages.ts";
+import { ageMsOf, isOutOfTouch, maybeFreshen, readOwnClock } from "./ages.ts";
 import {
   handlePreVoteRequest,
   handlePreVoteResponse,
@@ -278,6 +278,7 @@ export class RaftServer {
       progress: role.name === "leader" ? role.progress : undefined,
       part: role,
       ageMs: ageMsOf(state),
+      isOutOfTouch: isOutOfTouch(state),
       nowMs: state.nowMs,
     };
   }

@@ -36,6 +36,8 @@ export interface RaftView {
   readonly part: Readonly<Role>;
   /** How old the state may be: all writes that were answered before are in it. Undefined if that cannot be told. */
   readonly ageMs: number | undefined;
+  /** Whether the state is so old that the others may have gone on without this server. */
+  readonly isOutOfTouch: boolean;
   /** The server's own time, for comparison with the times in here. */
   readonly nowMs: number;
 }

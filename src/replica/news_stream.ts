@@ -2,6 +2,9 @@
  * What happens in the state machine, as responses to a client that asked to be told. No response is made before it is
  * taken. So a slow reader costs no more than its place in the machine's history does.
  *
+ * A response without news says that nothing has happened. A node that is cut off from the others cannot know that, and
+ * its clients would wait for ever. So it ends their subscriptions instead, and they can go to another node.
+ *
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
@@ -13,7 +16,7 @@ import {
   type StateMachine,
   type Subscription,
 } from "../machine/mod.ts";
-import { refusedByMachine, unwatchable } from "./responses.ts";
+import { outOfTouch, refusedByMachine, unwatchable } from "./responses.ts";
 
 /** About how many bytes of news one response carries. */
 const RESPONSE_BYTES = 64 * 1024;
@@ -22,10 +25,14 @@ const RESPONSE_BYTES = 64 * 1024;
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
 /** The news for a question, or why there can be none. */
-export function newsFor(state: ReplicatedState, question: Uint8Array): NewsStream | ClientResponse {
+export function newsFor(
+  state: ReplicatedState,
+  question: Uint8Array,
+  isOutOfTouch: () => boolean,
+): NewsStream | ClientResponse {
   if (!isWatchable(state)) return unwatchable(state.machine.name);
   try {
-    return new NewsStream(state, question);
+    return new NewsStream(state, question, isOutOfTouch);
   } catch (error) {
     return refusedByMachine(error);
   }
@@ -42,6 +49,7 @@ export class NewsStream {
   readonly sizeBytes: number;
   readonly #state: ReplicatedState;
   readonly #subscription: Subscription;
+  readonly #isOutOfTouch: () => boolean;
   #isNew = true;
   #hasNews = false;
   #isLooking = false;
@@ -49,8 +57,9 @@ export class NewsStream {
   #failure: string | undefined;
 
   /** @throws whatever the machine throws for a question that it does not understand */
-  constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array) {
+  constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array, isOutOfTouch = () => false) {
     this.#state = state;
+    this.#isOutOfTouch = isOutOfTouch;
     this.#subscription = state.machine.subscribe(question, () => this.#changed());
     this.sizeBytes = estimateOf(this.#subscription, "sizeBytes");
   }
@@ -89,7 +98,7 @@ export class NewsStream {
     );
   }
 
-  #takeInto(news: Uint8Array[]): ClientResponseOf<"SubscribeResponse"> {
+  #takeInto(news: Uint8Array[]): ClientResponse {
     this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;
@@ -105,6 +114,10 @@ export class NewsStream {
     }
     this.#hasNews = !isDrained;
     this.#isOver = isDrained && this.#subscription.isOver === true;
+    if (isDrained && news.length === 0 && !this.#isOver && this.#isOutOfTouch()) {
+      this.end();
+      return outOfTouch();
+    }
     const toldUpTo = isDrained ? this.#state.lastApplied : 0;
     return { type: "SubscribeResponse", isOver: this.#isOver, toldUpTo, news };
   }

@@ -170,7 +170,7 @@ export class Requests<Asker> {
   #subscribe(asker: Asker, question: Uint8Array): void {
     if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
     if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining());
-    const news = newsFor(this.#options.store, question);
+    const news = newsFor(this.#options.store, question, () => this.#raft.view().isOutOfTouch);
     if (news instanceof NewsStream) this.#options.subscribed(asker, news);
     else this.#answer(asker, news);
   }

@@ -149,6 +149,16 @@ export function rejoining(): ClientResponse {
   return error("noLeader", "notDone", RETRY_AFTER_MS, "this node has lost a part of its past; ask another");
 }
 
+/** The node cannot say that nothing has happened. */
+export function outOfTouch(): ClientResponse {
+  return error(
+    "noLeader",
+    "notDone",
+    RETRY_AFTER_MS,
+    "this node is out of touch with its cluster; ask another",
+  );
+}
+
 /** The write is in the log of a node that no longer leads. */
 export function leadershipLost(): ClientResponse {
   return error(

@@ -36,6 +36,18 @@ export function setting(key: string, value: string, more: Partial<Mutation> = {}
   return { ...PLAIN_MUTATION, kind: "set", key: encoder.encode(key), value: encoder.encode(value), ...more };
 }
 
+/** What has come of a watch so far. */
+export interface BegunWatch {
+  responseCount: number;
+  /** The code of the error that ended it, or "refused" if its connection broke. */
+  endedWith: string | undefined;
+}
+
+function watchOfAll(afterVersion: number): Uint8Array {
+  const { number, schema } = STORE_QUESTIONS.watch;
+  return encoded(number, schema, { space: "", keys: [], ranges: [ALL_KEYS], afterVersion });
+}
+
 export class StageStore {
   readonly #world: World;
   readonly #client: SimClient;
@@ -88,22 +100,27 @@ export class StageStore {
 
   /** Watches all keys at a node, until it has told of the entry `upTo`. */
   watch({ at, after, upTo }: { readonly at: NodeId; readonly after: number; readonly upTo: number }): void {
-    const { number, schema } = STORE_QUESTIONS.watch;
-    const question = encoded(number, schema, {
-      space: "",
-      keys: [],
-      ranges: [ALL_KEYS],
-      afterVersion: after,
-    });
     const judge = new WatchJudge(this.#world.checker.store, this.#client.id, () => true, after);
     this.#tell(`asks node ${at} for all changes after entry ${after}`);
-    const ear = this.#world.hear(this.#client.id, at, question, (response) => {
+    const ear = this.#world.hear(this.#client.id, at, watchOfAll(after), (response) => {
       if (response === "refused" || response.type !== "SubscribeResponse") return;
       for (const news of response.news) judge.told(NEWS.read(new ByteReader(news)));
       if (response.toldUpTo > 0) judge.toldAllUpTo(response.toldUpTo);
     });
     this.#steps.until(`node ${at} tells of entry ${upTo}`, () => judge.toldUpTo >= upTo);
     ear.close();
+  }
+
+  /** Watches all keys at a node from now on, and lets no time pass. */
+  beginWatch({ at }: { readonly at: NodeId }): BegunWatch {
+    const watch: BegunWatch = { responseCount: 0, endedWith: undefined };
+    this.#tell(`asks node ${at} for all changes from now on`);
+    this.#world.hear(this.#client.id, at, watchOfAll(0), (response) => {
+      if (response === "refused") return void (watch.endedWith ??= response);
+      watch.responseCount++;
+      if (response.type === "ErrorResponse") watch.endedWith = response.code;
+    });
+    return watch;
   }
 
   /** How much time has passed, as the store of a node was told. */

@@ -74,3 +74,27 @@ testOnProcesses(
     });
   },
 );
+
+testOnProcesses(
+  "a watch leaves a node that is cut off from the others, though that node still answers",
+  async () => {
+    await withCluster({ hasLinks: true }, async (cluster) => {
+      const leader = await cluster.waitForLeader();
+      await using watcher = await connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
+      const { version: after } = await watcher.put("begun", "");
+      const changes = watcher.watch({ prefix: "k/" }, { after, signal: AbortSignal.timeout(2 * TIMEOUT_MS) })
+        [Symbol.asyncIterator]();
+      await watcher.put("k/1", "before");
+      assertEquals((await changes.next()).value?.value, new TextEncoder().encode("before"));
+
+      for (const link of cluster.links.filter(({ from, to }) => from === leader || to === leader)) {
+        link.set({ kind: "cut" });
+      }
+      const others = cluster.servers.filter((_, i) => cluster.nodes[i]?.id !== leader);
+      await using writer = await connect({ servers: others, timeoutMs: TIMEOUT_MS });
+      await writer.put("k/2", "after");
+      assertEquals((await changes.next()).value?.value, new TextEncoder().encode("after"));
+      await changes.return();
+    });
+  },
+);

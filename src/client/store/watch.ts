@@ -108,7 +108,6 @@ export class NewsWalk {
   async *#connection(): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
     const watch: Watch = { ...this.#watch, afterVersion: this.#version };
     let inEntry = 0;
-    let dueVersion = 0;
     const serverNumber = this.#fruitless === 0 ? undefined : (this.#fruitless - 1) % this.#calls.serverCount;
     for await (const { news, toldUpTo } of this.#calls.news(watch, { signal: this.#signal, serverNumber })) {
       for (const { version, changes, more, goneUpTo } of news) {
@@ -128,11 +127,6 @@ export class NewsWalk {
         inEntry = 0;
       }
       if (toldUpTo > this.#version) this.#version = toldUpTo;
-      else if (news.length === 0 && toldUpTo > 0) {
-        // The node has nothing new: either nothing has happened, or it is cut off from the others.
-        if (toldUpTo < dueVersion) return;
-        dueVersion = await this.#calls.version({ signal: this.#signal });
-      }
     }
   }
 }

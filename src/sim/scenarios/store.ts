@@ -75,4 +75,29 @@ export const STORE_SCENARIOS = [
     c.settle();
     c.store.watch({ at: 2, after, upTo });
   }),
+
+  scenario("watch-at-a-cut-off-node", {
+    nodes: 3,
+    says: "a node that is cut off ends its watches and begins none, instead of saying that nothing happens",
+    source: "drafty: seed 1480010563",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    const [atLeader, atFollower] = [c.store.beginWatch({ at: 1 }), c.store.beginWatch({ at: 2 })];
+    const ends = () => [atLeader.endedWith, atFollower.endedWith];
+    c.advance(20_000);
+    c.expectSame("how the watches have ended while nothing happened", ends(), [undefined, undefined]);
+    c.isolate(1);
+    c.elect(3);
+    c.advance(11_000);
+    c.expectSame("how the watches have ended", ends(), ["noLeader", undefined]);
+    const late = c.store.beginWatch({ at: 1 });
+    c.advance(100);
+    c.expectSame("a new watch at node 1", late, { responseCount: 1, endedWith: "noLeader" });
+    c.heal();
+    c.advance(2_000);
+    const again = c.store.beginWatch({ at: 1 });
+    c.advance(100);
+    c.expectSame("a watch at node 1 when it is back", again, { responseCount: 1, endedWith: undefined });
+  }),
 ];
