@@ -103,8 +103,14 @@ export class Operator {
       if (isOpen()) this.#handle(wish, response);
     }, isOpen);
     queue.after(ATTEMPT_TIMEOUT_MS, () => {
-      if (!wish.isOver && wish.attempt === attempt) this.#attempt(wish, this.#random.pick(this.#world.nodes));
+      if (isOpen()) this.#attempt(wish, this.#anyBut(node));
     });
+  }
+
+  /** Nobody asks a silent node again and again: five such draws would use up the time of a wish. */
+  #anyBut(silent: NodeId): NodeId {
+    const others = this.#world.nodes.filter((node) => node !== silent);
+    return others.length === 0 ? silent : this.#random.pick(others);
   }
 
   #handle(wish: Wish, response: ClientResponse | "refused"): void {

@@ -72,6 +72,7 @@ function viewOf(
       reads: { waiting: [], round: 0, asked: [], askedMs: 0, confirmed: [] },
     },
     ageMs: undefined,
+    isOutOfTouch: false,
     nowMs: 0,
   };
 }
