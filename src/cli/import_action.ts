@@ -5,6 +5,7 @@
  * @module
  */
 import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
+import { RequestError } from "../client/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
@@ -31,18 +32,17 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
   let [line, expected, count, leased, spacesAfter] = [0, 0, 0, 0, 0];
   await requireCluster(context);
   if (path !== "-" && await isSqliteFile(path)) {
-    for await (const pair of denoKvPairs(path)) await batch.add(database ?? DEFAULT_DATABASE, pair);
+    for await (const pair of denoKvPairs(path)) await batch.add(database ?? DEFAULT_DATABASE, pair, path);
     await batch.flush();
     return tellImported(context, batch.count, 0);
   }
-  for await (const text of linesOf(chunksOf(path, io), MAX_LINE_LENGTH)) {
-    line++;
-    if (text.trim() === "") continue;
-    const where = `line ${line}`;
-    try {
+  try {
+    for await (const text of linesOf(chunksOf(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })) {
+      const where = `line ${++line}`;
+      if (text.trim() === "") continue;
       const pair = objectOf(text, where);
       if (pair.export !== undefined) {
-        const pairs = Number((pair.export as JsonObject).pairs);
+        const pairs = pairCountIn(pair.export, where);
         expected += pairs;
         spacesAfter = Number(pair.spaces_after ?? 0);
         progress.expect(pairs);
@@ -51,11 +51,11 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       if (pair.leased === true) leased++;
       else await batch.addJson(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
       count++;
-    } catch (error) {
-      if (!(error instanceof UsageError)) throw error;
-      await batch.flush();
-      throw new UsageError(`${error.message}; imported before it: ${counted(batch.count, "pair")}`);
     }
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    await batch.flush();
+    throw new UsageError(`${error.message}; imported before it: ${counted(batch.count, "pair")}`);
   }
   await batch.flush();
   if (count < expected || spacesAfter > 0) {
@@ -68,6 +68,15 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     );
   }
   return tellImported(context, count - leased, leased);
+}
+
+/** How many pairs the first line of a space announces. */
+function pairCountIn(header: unknown, where: string): number {
+  const pairs = (header as JsonObject | null)?.pairs;
+  if (typeof pairs === "number" && Number.isSafeInteger(pairs) && pairs >= 0) return pairs;
+  throw new UsageError(
+    `${where}: export does not say how many pairs follow; give the line as export wrote it`,
+  );
 }
 
 function tellImported({ io, isJson }: ActionContext, pairs: number, leased: number): number {
@@ -98,10 +107,14 @@ class Batch {
 
   addJson(pair: JsonObject, database: string, where: string): Promise<void> {
     const { space, bytes: key } = keyOfJson(pair.key, database, where);
-    return this.add(space, { key, value: valueOfJson(pair, where), lifetime: lifetimeOfJson(pair, where) });
+    const lifetime = lifetimeOfJson(pair, where);
+    if (lifetime.expiresAt !== undefined && lifetime.ttlMs !== undefined) {
+      throw new UsageError(`${where} has expires_at and ttl_ms; give one of them`);
+    }
+    return this.add(space, { key, value: valueOfJson(pair, where), lifetime }, where);
   }
 
-  async add(space: string, { key, value, lifetime }: ImportedPair): Promise<void> {
+  async add(space: string, { key, value, lifetime }: ImportedPair, where: string): Promise<void> {
     const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
     const isFull = this.#pending === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
     if (space !== this.#space || isFull) {
@@ -109,7 +122,11 @@ class Batch {
       this.#space = space;
       this.#operation = storeOf(this.#context, space).atomic();
     }
-    this.#operation.set(key, value, lifetime);
+    try {
+      this.#operation.set(key, value, lifetime);
+    } catch (error) {
+      throw error instanceof RequestError ? new UsageError(`${where}: ${error.message}`) : error;
+    }
     this.#pending++;
     this.#bytes += bytes;
   }

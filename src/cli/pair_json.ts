@@ -15,6 +15,7 @@
  * @module
  */
 import { type EncodedValue, encodeTupleKey, encodeV8, type Entry, type Lifetime } from "../client/mod.ts";
+import { readableData } from "../explanation/showable_data.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
 import { jsonOfKey, partOf, type TypedKey } from "./typed_keys.ts";
@@ -39,9 +40,11 @@ export function pairJson(space: string, entry: Entry, isLeased = false): JsonObj
 
 function storedJson(entry: Entry): JsonObject {
   if (entry.encoding === "bytes") return { value: jsonOf(entry.value) };
-  const { data } = entry;
-  if (entry.encoding === "u64") return { u64: `${data}` };
-  return isPlainData(data) ? { json: data } : { v8: entry.value.toHex() };
+  if (entry.encoding === "u64") return { u64: `${entry.data}` };
+  const read = readableData(entry.value);
+  return read !== undefined && isPlainData(read.data, new Set())
+    ? { json: read.data }
+    : { v8: entry.value.toHex() };
 }
 
 /**

@@ -5,6 +5,7 @@
  * @module
  */
 import { type CliIo, IoError } from "./io.ts";
+import { beforeSignalsEnd } from "./stop_signals.ts";
 
 export function chunksOf(path: string, io: CliIo): AsyncIterable<Uint8Array> {
   return path === "-" ? io.stream() : fileChunks(path);
@@ -56,12 +57,14 @@ class FileOutput implements TextOutput {
   readonly #encoder = new TextEncoder();
   /** The name of the file until it is whole. */
   #unfinished: string | undefined;
+  readonly #onSignals: Disposable;
 
   /** A link is followed, and a pipe or a device is written to: renaming a file to their name would remove them. */
   static async open(named: string): Promise<FileOutput> {
     const path = await Deno.realPath(named).catch(() => named);
     const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
-    const unfinished = isFile ? `${path}.unfinished` : undefined;
+    // Two commands that write the same file must not write into each other's.
+    const unfinished = isFile ? `${path}.${Deno.pid}.unfinished` : undefined;
     const options = { write: true, create: true, truncate: true, mode: 0o600 };
     return new FileOutput(
       path,
@@ -74,6 +77,7 @@ class FileOutput implements TextOutput {
     this.#path = path;
     this.#unfinished = unfinished;
     this.#file = file;
+    this.#onSignals = beforeSignalsEnd(() => this.#removeUnfinished());
   }
 
   write(text: string): Promise<void> {
@@ -93,9 +97,19 @@ class FileOutput implements TextOutput {
     this.#unfinished = undefined;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#onSignals[Symbol.dispose]();
     this.#file.close();
-    if (this.#unfinished !== undefined) await Deno.remove(this.#unfinished).catch(() => {});
+    this.#removeUnfinished();
+    return Promise.resolve();
+  }
+
+  #removeUnfinished(): void {
+    try {
+      if (this.#unfinished !== undefined) Deno.removeSync(this.#unfinished);
+    } catch {
+      // The error that led here matters more.
+    }
   }
 }
 

@@ -6,6 +6,7 @@
  */
 import { type EncodedValue, encodeV8, type Entry } from "../client/mod.ts";
 import { textOf } from "../explanation/json.ts";
+import { readableData, showableData } from "../explanation/showable_data.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
@@ -13,6 +14,8 @@ import { jsonText, lineOf } from "./render.ts";
 
 /** Data with more levels is shown in another form than JSON. */
 const MAX_DEPTH = 100;
+/** The text of the largest value fits several times, unless the value names its parts again and again. */
+const TEXT_LIMITS = { characters: 10_000_000, partCharacters: Infinity, depth: MAX_DEPTH };
 const U64_BYTES = 8;
 const encoder = new TextEncoder();
 
@@ -63,36 +66,46 @@ export function u64Bytes(text: string): Uint8Array {
 /** A value in one line for people: text unchanged, data as JSON. */
 export function valueLine(entry: Entry): string {
   if (entry.encoding === "bytes") return lineOf(entry.value);
-  const { data } = entry;
-  if (entry.encoding === "u64") return `${data}`;
-  return isPlainData(data) ? jsonText(data) : shownData(data);
+  if (entry.encoding === "u64") return `${entry.data}`;
+  const shown = showableData(entry.value, TEXT_LIMITS);
+  if ("instead" in shown) return shown.instead;
+  return isPlainData(shown.data) ? jsonText(shown.data) : shownData(shown.data);
 }
 
 /** The same for a value that is printed alone: the output equals what was put. */
 export function valueAlone(entry: Entry): string | Uint8Array {
   if (entry.encoding === "bytes") return entry.value;
-  const { data } = entry;
+  const data = entry.encoding === "v8" ? readableData(entry.value)?.data : undefined;
   return typeof data === "string" ? data : valueLine(entry);
 }
 
 /** A value for programs: data as JSON. What JSON cannot express becomes an object with one member. */
 export function valueJson(entry: Entry): unknown {
   if (entry.encoding === "bytes") return jsonOf(entry.value);
-  const { data } = entry;
-  if (entry.encoding === "u64") return { u64: `${data}` };
-  return isPlainData(data) ? data : { v8: entry.value.toHex() };
+  if (entry.encoding === "u64") return { u64: `${entry.data}` };
+  const shown = showableData(entry.value, TEXT_LIMITS);
+  return "data" in shown && isPlainData(shown.data) ? shown.data : { v8: entry.value.toHex() };
 }
 
-/** Whether JSON can express the data without a loss. */
-export function isPlainData(data: unknown, depth = 0): boolean {
+/**
+ * Whether JSON can express the data.
+ *
+ * @param seen with a set, an object that is named twice counts as a loss: JSON would make two of it
+ */
+export function isPlainData(data: unknown, seen?: Set<object>, depth = 0): boolean {
   if (depth > MAX_DEPTH) return false;
   if (data === null || typeof data === "string" || typeof data === "boolean") return true;
   if (typeof data === "number") return Number.isFinite(data) && !Object.is(data, -0);
-  if (Array.isArray(data)) {
-    return Object.keys(data).length === data.length && data.every((item) => isPlainData(item, depth + 1));
-  }
-  if (typeof data !== "object" || Object.getPrototypeOf(data) !== Object.prototype) return false;
-  return Object.values(data).every((member) => isPlainData(member, depth + 1));
+  if (typeof data !== "object" || seen?.has(data) === true) return false;
+  seen?.add(data);
+  const isPlain = Array.isArray(data) ? isPlainList(data) : Object.getPrototypeOf(data) === Object.prototype;
+  return isPlain && Object.values(data).every((member) => isPlainData(member, seen, depth + 1));
+}
+
+/** Whether an array has no holes, and no members with names. Those would come after the last index. */
+function isPlainList(list: readonly unknown[]): boolean {
+  const keys = Object.keys(list);
+  return keys.length === list.length && (keys.length === 0 || keys.at(-1) === `${list.length - 1}`);
 }
 
 function shownData(data: unknown): string {

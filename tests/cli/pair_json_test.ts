@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../src/client/mod.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { keyOfJson, lifetimeOfJson, objectOf, pairJson, valueOfJson } from "../../src/cli/pair_json.ts";
-import { typedValue, valueAlone, valueLine } from "../../src/cli/typed_values.ts";
+import { typedValue, valueAlone, valueJson, valueLine } from "../../src/cli/typed_values.ts";
 
 const NO_OPTIONS = { values: new Map<string, string>() };
 
@@ -29,6 +29,40 @@ Deno.test("a pair comes back from its line of JSON as it was", () => {
     assertEquals(back.encoding, stored.encoding);
     assertEquals(entryOf(key, back).data, entryOf(key, stored).data, line);
   }));
+});
+
+/** Forty levels, each of which names the next twice: as text it would never end. */
+const DOUBLED = Array.from({ length: 40 }).reduce((inner) => [inner, inner], [1]);
+/** How Deno begins an object of its own, such as a DOMException. */
+const OF_DENO = Uint8Array.of(0xff, 0x0f, 0x5c, 0x01);
+
+Deno.test("a value that JSON would change, blow up or fail on is exported as its bytes", () => {
+  const shared = { text: "x" };
+  const withHole = Object.assign([1, 2, 3], { name: 5 });
+  delete withHole[1];
+  for (const value of [...[[shared, shared], DOUBLED, withHole].map((data) => encodeV8(data)), OF_DENO]) {
+    const pair = pairJson("shop", entryOf(encodeTupleKey(["k"]), { value, encoding: "v8" }));
+    assertEquals(pair, { db: "shop", key: ["k"], v8: value.toHex() });
+  }
+});
+
+Deno.test("a value that cannot be read, or whose text has no end, is shown by its size", () => {
+  const shown = (value: Uint8Array) => {
+    const entry = entryOf(new Uint8Array(1), { value, encoding: "v8" });
+    assertEquals(valueAlone(entry), valueLine(entry));
+    return [valueLine(entry), valueJson(entry)];
+  };
+  assertEquals(shown(OF_DENO), ["(4 bytes, which only their writer can read)", { v8: "ff0f5c01" }]);
+  const doubled = encodeV8(DOUBLED);
+  assertEquals(shown(doubled), [
+    `(${doubled.length} bytes, with too many repeated parts to show)`,
+    { v8: doubled.toHex() },
+  ]);
+  const tags = ["a"];
+  assertEquals(shown(encodeV8([tags, tags])), ['[["a"],["a"]]', [["a"], ["a"]]]);
+  const circle: unknown[] = [];
+  circle.push(circle, circle);
+  assertEquals(shown(encodeV8(circle))[0], "<ref *1> [ [Circular *1], [Circular *1] ]");
 });
 
 Deno.test("a line that is no pair is refused, with its number and what one looks like", () => {

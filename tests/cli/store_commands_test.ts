@@ -98,6 +98,25 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   await fixture.run("delete", '["stock"]', "--db", "shop");
 });
 
+processTest("an import names the line that it cannot take, and what it has imported", async (fixture) => {
+  const file = `${fixture.folder}/wrong.jsonl`;
+  const wrongLines = {
+    '{"key":"p","value":"gr\xffen"}': " has bytes that are no UTF-8",
+    '{"export":null}': ": export does not say how many pairs follow",
+    '{"key":"","value":"v"}': ": ",
+    '{"key":"p","value":"v","ttl_ms":5,"expires_at":"2100-01-01"}': " has expires_at and ttl_ms",
+  };
+  for (const [wrong, words] of Object.entries(wrongLines)) {
+    const text = `{"key":"right","value":"v"}\r\n${wrong}\n`;
+    Deno.writeFileSync(file, Uint8Array.from(text, (character) => character.charCodeAt(0)));
+    const { code, err } = await fixture.run("import", file);
+    assertEquals(code, 2, err);
+    assertMatch(err, new RegExp(`line 2${words}.*imported before it: 1 pair`));
+  }
+  assertEquals(await fixture.client.get("p"), undefined);
+  await fixture.client.delete("right");
+});
+
 processTest("an import takes a file of Deno KV, with encodings and expiry", async (fixture) => {
   const dayMs = 86_400_000;
   const startMs = Date.now();

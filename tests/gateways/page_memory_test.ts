@@ -79,6 +79,11 @@ testOnLoopback("a long page of keys counts until it has left", async () => {
   assertEquals(counted(), 0);
 });
 
+Deno.test("a value that only Deno can read does not end the list of keys", () => {
+  const value = Uint8Array.of(0xff, 0x0f, 0x5c, 0x01);
+  assertEquals(shownValue({ value, encoding: "v8" }), "(4 bytes, which only their writer can read)");
+});
+
 Deno.test("a value that names its parts again and again is not written out", () => {
   const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
   const hundredOf = (part: unknown) => Array.from({ length: 100 }, () => part);

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { decodeTupleKey, decodeV8, type EncodedValue, Entry } from "../../client/mod.ts";
+import { decodeTupleKey, type EncodedValue, Entry } from "../../client/mod.ts";
 import { textOf } from "../../explanation/json.ts";
+import { showableData } from "../../explanation/showable_data.ts";
 
 /** A pair for the page. */
 export interface ShownPair {
@@ -16,14 +17,10 @@ export interface ShownPair {
 
 /** A longer value is cut: the page is for looking, and a value may have a megabyte. */
 const MAX_CHARACTERS = 2_000;
-/**
- * A value holds an object once, however often it names it, but its text repeats the object each time. So 10 KB can make
- * a text of 100 MB, and hold up the node for seconds. A text may be longer than its value by about this much.
- */
+/** A text may be longer than its value by about this much. Much more would hold up the node for seconds. */
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** `Deno.inspect` names the parts at this depth, and shows nothing of what is in them. */
 const MAX_DEPTH = 5;
-const DATE_CHARACTERS = 24;
 
 export function shownPair(space: string, entry: Entry): ShownPair {
   return {
@@ -44,43 +41,9 @@ export function shownValue({ value, encoding }: EncodedValue): string {
 }
 
 function shownV8(value: Uint8Array): string {
-  const data = decodeV8(value);
-  return isTextWithin(value.length + MAX_REPEATED_CHARACTERS, data)
-    ? cut(shownData(data))
-    : `(${value.length} bytes, with too many repeated parts to show)`;
-}
-
-/** Whether the text of the data has at most about so many characters. A part counts each time that it is named. */
-function isTextWithin(maxCharacters: number, data: unknown): boolean {
-  let left = maxCharacters;
-  const walk = (part: unknown, depth: number): boolean => {
-    left -= 1 + charactersOf(part);
-    if (left < 0) return false;
-    if (typeof part !== "object" || part === null || depth > MAX_DEPTH) return true;
-    return partsOf(part).every((inner) => walk(inner, depth + 1));
-  };
-  return walk(data, 0);
-}
-
-/** About how long the text of a part is, without the parts in it. */
-function charactersOf(part: unknown): number {
-  // Decimal digits are slow to make, and none is left out.
-  if (typeof part === "bigint") return 4 * part.toString(16).length;
-  if (typeof part === "string" || part instanceof String) return Math.min(part.length, MAX_CHARACTERS);
-  if (part instanceof Error) return part.stack?.length ?? 0;
-  if (part instanceof RegExp) return part.source.length;
-  if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) {
-    return Math.min(part.byteLength, MAX_CHARACTERS);
-  }
-  return part instanceof Date ? DATE_CHARACTERS : 0;
-}
-
-function partsOf(data: object): unknown[] {
-  if (data instanceof Map) return [...data].flat();
-  if (data instanceof Set) return [...data];
-  if (data instanceof Error) return [data.cause];
-  if (ArrayBuffer.isView(data) || data instanceof String) return [];
-  return Array.isArray(data) ? Object.values(data) : Object.entries(data).flat();
+  const characters = value.length + MAX_REPEATED_CHARACTERS;
+  const shown = showableData(value, { characters, partCharacters: MAX_CHARACTERS, depth: MAX_DEPTH });
+  return "data" in shown ? cut(shownData(shown.data)) : shown.instead;
 }
 
 function shownBytes(bytes: Uint8Array): string {
