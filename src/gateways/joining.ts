@@ -5,7 +5,7 @@
  * @module
  */
 import type { Configuration } from "../../packraft/mod.ts";
-import { ClientError, nameOf, NotNowError, OtherClusterError } from "../client/mod.ts";
+import { ClientError, nameOf, NotNowError, OtherClusterError, UnauthenticatedError } from "../client/mod.ts";
 import { hasPast, type Log, type NodeOptions, TroubleLog } from "../node/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
@@ -36,7 +36,8 @@ export interface JoiningClient {
  * starts with what it knows (undefined). And a node of a new cluster starts if the node that is asked already has it as
  * a voter.
  *
- * @throws {ClientError} for another cluster, for a token that is not known, and when the client is closed
+ * @throws {ClientError} for another cluster, for a token that is not known if the node has no data, and when the
+ * client is closed
  */
 export async function membersToJoin(
   client: JoiningClient,
@@ -47,7 +48,7 @@ export async function membersToJoin(
   const knowsMembers = hasPast(new DenoFileSystem(), dataDirectory);
   const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
   const ask = <Answer>(question: () => Promise<Answer>) =>
-    requireOwnCluster(client, options).then(question).catch(passingProblemOf);
+    requireOwnCluster(client, options).then(question).catch((error) => passingProblemOf(error, knowsMembers));
   for (;;) {
     const members = await ask(() => client.members(ATTEMPT));
     if (typeof members !== "string") {
@@ -88,9 +89,11 @@ function hasMember({ members }: Pick<Configuration, "members">, node: number, wa
   return members.some(({ id, role }) => id === node && (wanted === undefined || role === wanted));
 }
 
-/** Why nobody answers, if that may pass soon. Throws all other errors. */
-function passingProblemOf(error: unknown): string {
+/** Why nobody answers, if that may pass soon or need not. Throws all other errors. */
+function passingProblemOf(error: unknown, knowsMembers: boolean): string {
   if (error instanceof ClientError && !LASTING_ERRORS.includes(error.code)) return error.message;
+  // The option to join stays in a unit file, and its token is replaced some day. A node with data needs neither.
+  if (knowsMembers && error instanceof UnauthenticatedError) return error.message;
   throw error;
 }
 

@@ -366,7 +366,7 @@ export class Node {
       maxQueuedBytes: MAX_QUEUED_BYTES_PER_PEER,
       addressOf: (node) => this.#replica.addressOf(node),
       problemOf: (stream, node) => peerProblemOf(stream, config, node),
-      committedIndex: () => this.#replica.committedConfigurationIndex,
+      committed: () => this.#replica.committedConfiguration,
       onLoss: (node, ...loss) =>
         trouble.say(`link ${node}`, sentenceOfLoss(node, ...loss), {
           level: "warn",

@@ -7,8 +7,12 @@
  * never catch up. The same holds for a leader that became a member meanwhile. A node that no configuration here names
  * is found where it says.
  *
+ * A node that says that it is where the committed configuration has it is found there, whatever comes later in the log.
+ * A move that was never committed may be there, and only that node, as leader, may be able to remove it.
+ *
  * @module
  */
+import { type Configuration, memberOf } from "../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
 import type { ByteStream } from "./platform.ts";
 
@@ -31,11 +35,8 @@ export interface PeerLinksOptions
   extends Pick<PeerLinkOptions, "platform" | "lingerMs" | "stallMs" | "maxQueuedBytes"> {
   /** The address of a member, if it is known here. */
   readonly addressOf: (node: number) => PeerAddress | undefined;
-  /**
-   * The index of the newest configuration that is known here to be committed. All nodes have committed ones in the same
-   * order.
-   */
-  readonly committedIndex: () => number;
+  /** The newest configuration that is known here to be committed. All nodes have committed ones in the same order. */
+  readonly committed: () => Configuration;
   /** Why the other end of a connection is not `node`; undefined if it is. Without `node`, any node of the cluster will do. */
   readonly problemOf: (stream: ByteStream, node?: number) => string | undefined;
   /** Called when messages to a node are lost: with the reason, and the greatest number that can be lost. */
@@ -121,8 +122,11 @@ export class PeerLinks {
 
   #addressOf(node: number): PeerAddress | undefined {
     const heard = this.#heardAt.get(node);
-    if (heard !== undefined && heard.addressIndex > this.#options.committedIndex()) return heard;
-    return this.#options.addressOf(node) ?? heard;
+    if (heard === undefined || heard.addressIndex === 0) return this.#options.addressOf(node) ?? heard;
+    const committed = this.#options.committed();
+    if (heard.addressIndex > committed.index) return heard;
+    const confirmed = heard.addressIndex === committed.index ? memberOf(committed, node) : undefined;
+    return confirmed ?? this.#options.addressOf(node) ?? heard;
   }
 
   /** The messages that wait for each node that was ever sent one. */

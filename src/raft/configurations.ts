@@ -87,9 +87,14 @@ export class Configurations {
     this.#all = [oldest.index > base.index ? oldest : withAddresses(base, oldest)];
   }
 
-  /** Takes in a committed configuration from elsewhere: those of the log up to its index are known with it. */
+  /**
+   * Takes in a committed configuration from elsewhere: those of the log up to its index are known with it. One of an
+   * earlier term cannot follow it. It has to go here: a node that joins may have it from a deposed leader, and not from
+   * its log, where a truncation would remove it.
+   */
   advance(base: Configuration): void {
-    this.#all = [withAddresses(base, this.newest), ...this.#all.filter(({ index }) => index > base.index)];
+    const later = this.#all.filter(({ index, term }) => index > base.index && term >= base.term);
+    this.#all = [withAddresses(base, this.newest), ...later];
   }
 }
 

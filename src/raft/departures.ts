@@ -57,7 +57,8 @@ export function maybeBelieveRemoved(
 ): void {
   const { newest } = state.configurations;
   const isNews = index > newest.index || (index === newest.index && memberOf(newest, state.id) === undefined);
-  if (refusal !== "removed" || !isNews) return;
+  // The log may be too short to name this server yet. Its life shows that it came after that entry.
+  if (refusal !== "removed" || !isNews || index < state.life) return;
   noteRemoved(state, index);
   becomeFollower(state, state.currentTerm, 0, `node ${from} says that it was removed by entry ${index}`);
 }

@@ -42,15 +42,19 @@ export function whyOfAnotherLife(
   const committed = memberOf(state.committedConfiguration, from)?.life ?? 0;
   // The log may still lose an entry that is not committed: such an entry is no reason to forget anything.
   if (life < committed) notify(state, from, committed, false);
-  if (!isAnswer(message) && state.rules.mayAsk(life, committed, known)) return undefined;
+  if (!isCounted(message) && state.rules.mayAsk(life, committed, known)) return undefined;
   return life > known
     ? "is of a life that is not known here yet"
     : `is of life ${life}, and that node has begun anew with entry ${known}`;
 }
 
-/** Whether a message is an answer. Only answers are counted; requests are simply carried out. */
-function isAnswer({ type }: PeerMessage): boolean {
-  return type.endsWith("Response");
+/**
+ * Only answers are counted; requests are simply carried out. Nor does a server count the word that it was removed.
+ * It never hears of the lives that began later, and must believe them all the same.
+ */
+function isCounted(message: PeerMessage): boolean {
+  if (message.type === "PreVoteResponse") return message.refusal !== "removed";
+  return message.type.endsWith("Response");
 }
 
 function notify(state: ServerState, to: NodeId, life: number, hasForgotten: boolean): void {

@@ -107,14 +107,21 @@ export function whyNotYet(state: ServerState, leader: Leader): Obstacle | undefi
   return { code: "changeUnderWay", detail };
 }
 
-/** A change that cannot be committed, because too few voters answer, would leave the cluster without a way back. */
+/**
+ * A change that cannot be committed, because too few voters answer, would leave the cluster without a way back. So
+ * would a move to a wrong address, if the majority needs that member.
+ */
 function whyTooFew(state: ServerState, leader: Leader, change: MemberChange): string | undefined {
-  if (change.kind !== "deregister") return undefined;
+  if (change.kind === "register") return undefined;
   const voters = votersOf({ members: changed(state.configuration.members, change, 0) });
-  const silent = voters.filter((voter) => voter !== state.id && !isOfUse(state, leader, voter));
-  if (voters.length - silent.length >= state.rules.quorum(voters.length)) return undefined;
+  const others = voters.filter((voter) => voter !== change.id);
+  if (others.length === 0) return undefined; // the only voter needs no address to lead
+  const silent = others.filter((voter) => voter !== state.id && !isOfUse(state, leader, voter));
+  if (others.length - silent.length >= state.rules.quorum(voters.length)) return undefined;
   return `without node ${change.id} there would be no majority that answers: ` +
-    `of nodes ${voters.join(", ")} nothing is heard from ${silent.join(", ")}`;
+    (silent.length === 0
+      ? "one of two voters is none; register a third first"
+      : `of nodes ${voters.join(", ")} nothing is heard from ${silent.join(", ")}`);
 }
 
 /** Whether a voter answers, and has what it takes to vote: an entry of this term. */

@@ -36,7 +36,7 @@
  * @module
  */
 export * from "./types.ts";
-export { withAddresses } from "./configurations.ts";
+export { memberOf, withAddresses } from "./configurations.ts";
 export { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
 export { hasOtherLevels } from "./feature_levels.ts";
 export type { RaftOptions } from "./options.ts";

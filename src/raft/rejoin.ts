@@ -222,8 +222,8 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
 
 /** A server that seems to be the only voter may have members by now. They speak to it within an election timeout. */
 function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
-  if (strangersHeard(state, role).length > 0) return false;
-  return hasWaited(state, role) || (role.recall === "new" && state.options.isNewCluster === true);
+  // Also if it was told that the cluster is new: that option may have stayed in a unit file while the cluster grew.
+  return strangersHeard(state, role).length === 0 && hasWaited(state, role);
 }
 
 /** Not at once: the first answer of such a node usually names the other voters. */

@@ -138,9 +138,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return "problem" in read ? read : { entries: [...read.entries, ...log.slice(after, upTo)] };
   }
 
-  /** The index of the newest configuration that is known here to be committed; 0 for that of the beginning. */
-  get committedConfigurationIndex(): number {
-    return this.#raft.committedConfiguration.index;
+  /** The newest configuration that is known here to be committed; index 0 for that of the beginning. */
+  get committedConfiguration(): RaftServer["committedConfiguration"] {
+    return this.#raft.committedConfiguration;
   }
 
   /** What tells this cluster from all others, as far as it is known to be committed; else empty. */

@@ -103,14 +103,14 @@ export class Operator {
       if (isOpen()) this.#handle(wish, response);
     }, isOpen);
     queue.after(ATTEMPT_TIMEOUT_MS, () => {
-      if (isOpen()) this.#attempt(wish, this.#anyBut(node));
+      if (isOpen()) this.#attempt(wish, this.#nodeAfter(node));
     });
   }
 
-  /** Nobody asks a silent node again and again: five such draws would use up the time of a wish. */
-  #anyBut(silent: NodeId): NodeId {
-    const others = this.#world.nodes.filter((node) => node !== silent);
-    return others.length === 0 ? silent : this.#random.pick(others);
+  /** After silence a person tries the nodes in turn. Five draws of absent ones would use up the time of a wish. */
+  #nodeAfter(silent: NodeId): NodeId {
+    const { nodes } = this.#world;
+    return nodes[(nodes.indexOf(silent) + 1) % nodes.length] ?? silent;
   }
 
   #handle(wish: Wish, response: ClientResponse | "refused"): void {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponse } from "../../packraft/mod.ts";
-import type { MemberChange, NodeId, WishedRole } from "../raft/mod.ts";
+import type { Configuration, MemberChange, NodeId, WishedRole } from "../raft/mod.ts";
 import { addressAt } from "./beginnings.ts";
 import { votersIn } from "./committed_members.ts";
 import type { WishOutcome } from "./operator.ts";
@@ -50,6 +50,11 @@ export class StageMembers {
   /** Starts a node that was removed, with the directory that it had. */
   startRemoved(node: NodeId): void {
     this.#world.machine(node).join(undefined);
+  }
+
+  /** Starts a node that is told these members, and asks nobody: as from its configuration file. */
+  startWith(node: NodeId, members: Configuration): void {
+    this.#world.machine(node).join(members);
   }
 
   /** Starts a node at another address, and tells the others. */

@@ -1,7 +1,12 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
-import { ClientClosedError, DraftyClient, OtherClusterError } from "../../src/client/mod.ts";
+import {
+  ClientClosedError,
+  DraftyClient,
+  OtherClusterError,
+  UnauthenticatedError,
+} from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
@@ -32,8 +37,8 @@ class Fixture implements AsyncDisposable {
     return node;
   }
 
-  startFirst(): Promise<RunningNode> {
-    return this.start("first", { node: 1, machine: new Counter() });
+  startFirst(options: Partial<ServingOptions> = {}): Promise<RunningNode> {
+    return this.start("first", { node: 1, machine: new Counter(), ...options });
   }
 
   async roleOfNew(): Promise<string | undefined> {
@@ -162,6 +167,21 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
   };
   await assertRejects(() => fixture.start("new", { config, join }), OtherClusterError, "with the uid cdcd");
 });
+
+testOnLoopback(
+  "a token that is not known keeps a new node from joining, and no member from starting",
+  async () => {
+    await using fixture = new Fixture();
+    const first = await fixture.startFirst();
+    await fixture.client.submit("1");
+    const refuse = () => Promise.reject(new UnauthenticatedError("this token is not known"));
+    const join = { status: refuse, members: refuse, explain: refuse };
+    await assertRejects(() => fixture.start("new", { join }), UnauthenticatedError);
+    await first.stop();
+    await fixture.startFirst({ join });
+    await fixture.client.submit("1");
+  },
+);
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();

@@ -41,6 +41,13 @@ Deno.test("configurations go with their entries from the end of the log, but nev
   assertEquals(shown(all.newest), "1 2 3");
 });
 
+Deno.test("a committed configuration from elsewhere keeps those that can follow it, and no other", () => {
+  const [same, later] = [configurations(), configurations()];
+  same.advance(membersAt(4, 2, VOTERS));
+  later.advance(membersAt(4, 3, VOTERS));
+  assertEquals([same.newest, later.newest], [membersAt(5, 2, [2, 3, 4]), membersAt(4, 3, VOTERS)]);
+});
+
 Deno.test("when the log begins later, what was replaced before that is forgotten, and what counts there is not", () => {
   const all = configurations();
   assertEquals(all.addressOf(1)?.peerPort, addressOf(1).peerPort, "it was a member not long ago");

@@ -226,30 +226,6 @@ export const MEMBER_SCENARIOS = [
     c.expectSame("leader and term", [c.leader, c.term(1)], [1, term]);
   }),
 
-  scenario("removed-learner-asks", {
-    nodes: 3,
-    says: "a learner that has missed its removal asks the voters, disturbs nobody, and is told",
-    source: "drafty: seed 1480010563",
-    settings: { spares: 1 },
-  }, (c) => {
-    c.elect(1);
-    // It hears the leader and is sent no entries, so it stays a learner.
-    const entries = c.drop((message, _from, to) => hasEntries(message) && to === 4);
-    c.members.add(4);
-    c.until("node 4 has begun", () => c.role(4) === "follower");
-    const term = c.term(1);
-    const unled = c.drop((message, _from, to) => message.type === "AppendEntriesRequest" && to === 4);
-    c.advance(3_000);
-    c.expectSame("node 4, which is still a member", [c.role(4), c.members.isAway(4)], ["follower", false]);
-    c.isolate(4);
-    c.members.remove(4);
-    c.advance(8_000); // longer than anyone goes on telling it
-    for (const fault of [entries, unled]) fault.end();
-    c.heal();
-    c.until("node 4 is told that it was removed", () => c.members.isAway(4), 5_000);
-    c.expectSame("leader and term", [c.leader, c.term(1)], [1, term]);
-  }),
-
   scenario("removed-counts-for-nothing", {
     nodes: 4,
     says: "a node that was removed, and does not know it yet, helps no leader to a majority",

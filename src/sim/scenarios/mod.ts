@@ -4,6 +4,7 @@
  * @module
  */
 import type { Scenario } from "../scenario.ts";
+import { DEPARTURE_SCENARIOS } from "./departures.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
 import { MEMBER_SCENARIOS } from "./members.ts";
@@ -38,6 +39,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...UNLOADED_SCENARIOS,
   ...NETWORK_SCENARIOS,
   ...MEMBER_SCENARIOS,
+  ...DEPARTURE_SCENARIOS,
   ...TRANSFER_SCENARIOS,
   ...STOP_SCENARIOS,
   ...NUMBER_SCENARIOS,
