@@ -47,15 +47,13 @@ Deno.test("a leader whose levels have other names than those of its log does not
 });
 
 /** A leader that knows more than the log has, and hears from a follower that knows `level`. */
-function leaderThatHears(level: number) {
-  const leader = settledLeaderOf([1, 2], 1, [], { levels: LEVELS });
-  const hear = (matchIndex = leader.view.lastLogIndex) =>
-    leader.step({
-      kind: "message",
-      from: 2,
-      level,
-      message: appendResponse({ term: 1, matchIndex }),
-    });
+function leaderThatHears(level: number, followers = [2]) {
+  const leader = settledLeaderOf([1, ...followers], 1, [], { levels: LEVELS });
+  const hear = (matchIndex = leader.view.lastLogIndex) => {
+    for (const from of followers) {
+      leader.step({ kind: "message", from, level, message: appendResponse({ term: 1, matchIndex }) });
+    }
+  };
   const beat = (matchIndex?: number) => {
     hear(matchIndex);
     leader.waitForWake();
@@ -89,7 +87,7 @@ Deno.test("a new leader does not go by what a silent member knew once: it may ha
 });
 
 Deno.test("the level is not raised while a change of the members is not committed", () => {
-  const { leader, beat } = leaderThatHears(2);
+  const { leader, beat } = leaderThatHears(2, [2, 3]);
   const matchIndex = leader.view.lastLogIndex;
   leader.changeMembers(1, move(2, addressOf(5)));
   leader.settle();

@@ -84,14 +84,9 @@ Deno.test("members are in the log with the smallest id first, whatever the order
 
 Deno.test("a member goes by an entry, and moves by one: the id stays, the address is another", () => {
   const leader = settledLeader();
-  leader.changeMembers(1, deregister(2));
-  leader.settle();
-  assertEquals(shown(leader.view.configuration), "1 3");
-  acknowledge(leader, 3);
-
   const elsewhere = { host: "elsewhere", peerPort: 1, clientPort: 2 };
-  leader.changeMembers(2, move(3, elsewhere));
-  assertEquals(leader.settle().accepted, [{ token: 2, index: 3, term: 2 }]);
+  leader.changeMembers(1, move(3, elsewhere));
+  assertEquals(leader.settle().accepted, [{ token: 1, index: 2, term: 2 }]);
   assertEquals(leader.view.configuration.members.find(({ id }) => id === 3), {
     ...elsewhere,
     id: 3,
@@ -99,6 +94,22 @@ Deno.test("a member goes by an entry, and moves by one: the id stays, the addres
     life: 0,
     admission: 0,
   });
+  acknowledge(leader, 3);
+
+  leader.changeMembers(2, deregister(2));
+  leader.settle();
+  assertEquals(shown(leader.view.configuration), "1 3");
+});
+
+Deno.test("neither of two voters is moved, for each is needed to take a wrong address back; the only voter is", () => {
+  const elsewhere = { host: "elsewhere", peerPort: 1, clientPort: 2 };
+  const refusalsOf = (voters: number[], id: number) => {
+    const leader = settledLeaderOf(voters);
+    leader.changeMembers(1, move(id, elsewhere));
+    return leader.settle().refused.map(({ code }) => code);
+  };
+  assertEquals([refusalsOf([1, 2], 1), refusalsOf([1, 2], 2)], [["noMajority"], ["noMajority"]]);
+  assertEquals(refusalsOf([1], 1), []);
 });
 
 Deno.test("a moved member is still fed from where it was: nothing is sent twice", () => {
