@@ -73,7 +73,8 @@ Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 
     details:
       `init makes an authority of your own for one cluster, node and client make what it certifies. Each says at the end
 what to copy where, and what the configuration needs. A certificate that is there already is made anew, for the same
-key: copy it to its place, and a running node uses it within seconds. No key is ever overwritten.
+key and hosts: copy it to its place, and a running node uses it within seconds. Under another authority it gets a new
+key, since the old one may be stolen. No key is ever overwritten.
 
 The key of the authority (ca-....key) opens every door of the cluster. No node needs it: keep it elsewhere.
 

@@ -99,6 +99,11 @@ export async function issue(
   return { cert: pemOf(certificate), key: await keyPem(keys.privateKey) };
 }
 
+/** Whether this is a key of the kind that is made here. No other can sign, or get a certificate. */
+export function isUsableKey(pem: string): Promise<boolean> {
+  return Promise.try(() => privateKeyOf(pem)).then(() => true, () => false);
+}
+
 function privateKeyOf(pem: string): Promise<CryptoKey> {
   return crypto.subtle.importKey("pkcs8", PemConverter.decodeFirst(pem), ALGORITHM, true, ["sign"]);
 }

@@ -6,7 +6,7 @@
 import { type CertifiedName, nameInCertificate } from "../../packraft/mod.ts";
 import { type ClusterConfig, loadClusterConfig } from "../config/mod.ts";
 import type { Arguments } from "./arguments.ts";
-import { issue, makeAuthority } from "./authority.ts";
+import { issue, isUsableKey, makeAuthority } from "./authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
@@ -61,7 +61,7 @@ async function init(files: CertificateFiles, given: Arguments, io: CliIo): Promi
     oldest === undefined
       ? "\nNext, for each node: drafty cert node 1\n"
       : "\nCopy ca.pem to all nodes and clients, so that they trust both authorities. Then make each certificate anew\n" +
-        "(drafty cert node 1) and copy it; and last: drafty cert init --retire\n",
+        "(drafty cert node 1) and copy it with its new key; and last: drafty cert init --retire\n",
   );
   return EXIT_CODES.done;
 }
@@ -80,7 +80,17 @@ function retire(
       `${files.authorityPath} has no older authority, and was not changed`,
     );
   }
+  const stale = files.all().filter(({ path, certificate }) =>
+    path !== files.authorityPath && !files.isFrom(certificate, [newest])
+  ).map(({ path }) => path);
   files.trust([newest]);
+  if (stale.length > 0) {
+    io.err(
+      `not from the newest authority, and so not valid any more: ${
+        stale.join(", ")
+      }; make anew those that are in use\n`,
+    );
+  }
   io.out(
     given.flags.has("json")
       ? jsonLine({ ca: files.authorityPath, retired: authorities.length - 1 })
@@ -96,8 +106,8 @@ async function certifyNode(
   io: CliIo,
 ): Promise<number> {
   const config = loadClusterConfig(given.values.get("config"));
-  const hosts = hostsOf(config, node, given);
   const name = `node-${node}`;
+  const hosts = hostsOf(config, node, given.values.get("host")?.split(",") ?? hostsIn(files, name));
   await certify(files, name, { cluster: config.clusterId, node }, hosts, given, io);
   if (given.flags.has("json")) return EXIT_CODES.done;
   const { cert, key } = files.pathsOf(name);
@@ -131,7 +141,7 @@ async function certifyClient(
   return EXIT_CODES.done;
 }
 
-/** Makes a certificate, or renews it with the same key. */
+/** Makes a certificate, or renews it. */
 async function certify(
   files: CertificateFiles,
   name: string,
@@ -141,26 +151,51 @@ async function certify(
   io: CliIo,
 ): Promise<void> {
   const validity = { nowMs: Date.now(), days: daysOf(given, CERTIFICATE_DAYS) };
-  const oldKey = files.keyOf(name);
-  files.keep(name, await issue(files.newestAuthority(), owner, hosts, validity, oldKey));
   const { cert, key } = files.pathsOf(name);
+  const authority = files.newestAuthority();
+  await requireUsableKey(files.keyPathOf(authority.cert), authority.key, "put a copy of it in its place");
+  const hasKey = files.keyOf(name) !== undefined;
+  const oldKey = keepsKey(files, name, authority.cert) ? files.keyOf(name) : undefined;
+  if (oldKey !== undefined) await requireUsableKey(key, oldKey, "move it away, and a new one is made");
+  const pair = await issue(authority, owner, hosts, validity, oldKey);
+  if (hasKey && oldKey === undefined) files.setKeyAside(name);
+  files.keep(name, pair);
   const until = new Date(validity.nowMs + validity.days * 24 * 60 * 60 * 1_000);
   if (given.flags.has("json")) {
     return io.out(jsonLine({ ca: files.authorityPath, cert, key, valid_until: until.toISOString() }));
   }
+  const newKey = hasKey ? "a new key, as the authority is another: copy it too" : "its key";
   io.out(
     `${cert}  valid until ${dateOf(until)}\n${key}  ${
-      oldKey === undefined ? "its key" : "the same key as before"
+      oldKey === undefined ? newKey : "the same key as before"
     }\n`,
   );
 }
 
+/**
+ * A key is not carried over to another authority. People change the authority to shut out a stolen key, and a node shows
+ * its new certificate to whoever connects: with that, the stolen key would open everything again.
+ */
+function keepsKey(files: CertificateFiles, name: string, authority: string): boolean {
+  const before = files.certificateOf(name);
+  return before === undefined ? files.authorities().length === 1 : files.isFrom(before, [authority]);
+}
+
+async function requireUsableKey(path: string, key: string, remedy: string): Promise<void> {
+  if (await isUsableKey(key)) return;
+  throw new CommandError("badCertificate", `${path} is no key of ECDSA P-256 in PEM; ${remedy}`);
+}
+
 function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
   const nowMs = Date.now();
-  const found = files.all().map(({ path, certificate: { subjectAltName, validFrom, validTo } }) => {
+  const authorities = files.authorities();
+  const found = files.all().map(({ path, certificate }) => {
+    const { subjectAltName, validFrom, validTo } = certificate;
     const { cluster, node, client } = nameInCertificate(subjectAltName) ?? {};
     const [from, until] = [new Date(validFrom), new Date(validTo)];
-    return { path, cluster, node, client, from, until, isValid: +from <= nowMs && nowMs < +until };
+    const isTrusted = files.isFrom(certificate, authorities);
+    const isValid = isTrusted && +from <= nowMs && nowMs < +until;
+    return { path, cluster, node, client, from, until, isTrusted, isValid };
   });
   if (given.flags.has("json")) {
     io.out(jsonLine(found.map(({ path, cluster, node, client, from, until, isValid }) => ({
@@ -174,12 +209,14 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
     }))));
     return EXIT_CODES.done;
   }
-  const rows = found.map(({ path, cluster, node, client, until, isValid }) => [
+  const rows = found.map(({ path, cluster, node, client, until, isTrusted, isValid }) => [
     path,
     node === undefined ? client === undefined ? "authority" : `client ${client}` : `node ${node}`,
     cluster ?? null,
     {
-      text: `${isValid ? "until" : "not now: until"} ${dateOf(until)}`,
+      text: isTrusted
+        ? `${isValid ? "until" : "not now: until"} ${dateOf(until)}`
+        : "no: not from an authority in ca.pem",
       meaning: isValid ? "good" : "bad",
     } as const,
   ]);
@@ -192,14 +229,19 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
 }
 
 /** Where others find the node: clients over HTTP compare that with its certificate. */
-function hostsOf(config: ClusterConfig, node: number, given: Arguments): string[] {
-  const configured = config.nodes.find(({ id }) => id === node)?.host;
-  const others = (given.values.get("host") ?? "").split(",").filter((host) => host !== "");
-  const hosts = [...new Set([...(configured === undefined ? [] : [configured]), ...others])];
+function hostsOf(config: ClusterConfig, node: number, others: readonly string[]): string[] {
+  const configured = config.nodes.find(({ id }) => id === node)?.host ?? "";
+  const hosts = [...new Set([configured, ...others])].filter((host) => host !== "");
   if (hosts.length > 0) return hosts;
   throw new UsageError(
     `${config.source} has no node ${node}; say where others find it: --host node${node}.example`,
   );
+}
+
+/** The hosts in the certificate that is there. A renewal without them would lock out clients over HTTP. */
+function hostsIn(files: CertificateFiles, name: string): string[] {
+  const names = files.certificateOf(name)?.subjectAltName ?? "";
+  return [...names.matchAll(/(?:^|, )(?:DNS|IP Address):([^,]+)/g)].map(([, host = ""]) => host);
 }
 
 function tableOf({ directory, authorityPath }: CertificateFiles): string {

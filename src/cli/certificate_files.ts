@@ -2,13 +2,15 @@
  * The directory of `drafty cert`: the authorities of a cluster, and the certificates that they have made.
  *
  * `ca.pem` holds the certificates of all authorities that the cluster trusts, the newest last. `ca-ID.key` is the key of
- * one of them. A node or a client has `NAME.pem` and `NAME.key`. No key is ever overwritten.
+ * one of them. A node or a client has `NAME.pem` and `NAME.key`. No key is ever overwritten: one that is replaced
+ * stays as `NAME.old-ID.key`.
  *
  * @module
  */
 import type { X509Certificate } from "node:crypto";
 import type { KeyPair } from "./authority.ts";
 import { CommandError } from "./errors.ts";
+import { IoError } from "./io.ts";
 
 /** Loaded with this file: no other command should wait for it. */
 const { X509Certificate: Certificate } = await import("node:crypto");
@@ -32,7 +34,7 @@ export class CertificateFiles {
 
   /** The certificates of the trusted authorities, the newest last; none before the first is made. */
   authorities(): string[] {
-    return certificatesIn(readIfThere(this.authorityPath) ?? "");
+    return certificatesIn(readIfThere(this.authorityPath) ?? "", this.authorityPath);
   }
 
   /** The newest authority, with its key. */
@@ -54,7 +56,7 @@ export class CertificateFiles {
   }
 
   addAuthority({ cert, key }: KeyPair): void {
-    Deno.mkdirSync(this.directory, { recursive: true, mode: DIRECTORY_MODE });
+    attempt(this.directory, () => Deno.mkdirSync(this.directory, { recursive: true, mode: DIRECTORY_MODE }));
     writeNew(this.keyPathOf(cert), key);
     this.trust([...this.authorities(), cert]);
   }
@@ -79,6 +81,25 @@ export class CertificateFiles {
     return readIfThere(this.pathsOf(name).key);
   }
 
+  /** The certificate with this name; undefined if it has none yet. */
+  certificateOf(name: string): X509Certificate | undefined {
+    const path = this.pathsOf(name).cert;
+    const [pem] = certificatesIn(readIfThere(path) ?? "", path);
+    return pem === undefined ? undefined : new Certificate(pem);
+  }
+
+  /** Whether one of these authorities has made the certificate, or is it. */
+  isFrom(certificate: X509Certificate, authorities: readonly string[]): boolean {
+    return authorities.some((pem) => certificate.verify(new Certificate(pem).publicKey));
+  }
+
+  /** Takes the key with this name out of use. */
+  setKeyAside(name: string): void {
+    const id = crypto.randomUUID().slice(0, ID_CHARACTERS);
+    const { key } = this.pathsOf(name);
+    attempt(key, () => Deno.renameSync(key, this.pathsOf(`${name}.old-${id}`).key));
+  }
+
   /** Keeps a certificate in the place of an older one, and its key if that is new. */
   keep(name: string, { cert, key }: KeyPair): void {
     const paths = this.pathsOf(name);
@@ -91,7 +112,7 @@ export class CertificateFiles {
     const names = [...readDirectory(this.directory)].filter((name) => name.endsWith(".pem")).sort();
     return names.flatMap((name) => {
       const path = `${this.directory}/${name}`;
-      return certificatesIn(readIfThere(path) ?? "").map((pem) => ({
+      return certificatesIn(readIfThere(path) ?? "", path).map((pem) => ({
         path,
         certificate: new Certificate(pem),
       }));
@@ -99,35 +120,53 @@ export class CertificateFiles {
   }
 }
 
-function certificatesIn(text: string): string[] {
-  return [...text.matchAll(CERTIFICATE)].map(([pem]) => `${pem.trimEnd()}\n`);
+function certificatesIn(text: string, path: string): string[] {
+  const found = [...text.matchAll(CERTIFICATE)].map(([pem]) => `${pem.trimEnd()}\n`);
+  try {
+    for (const pem of found) new Certificate(pem);
+  } catch {
+    throw new CommandError(
+      "badCertificate",
+      `${path} holds a damaged certificate; put a copy of the file in its place`,
+    );
+  }
+  return found;
 }
 
 function readIfThere(path: string): string | undefined {
+  return attempt(path, () => unlessMissing(() => Deno.readTextFileSync(path)));
+}
+
+function readDirectory(path: string): string[] {
+  return attempt(path, () => unlessMissing(() => [...Deno.readDirSync(path)].map(({ name }) => name))) ?? [];
+}
+
+function unlessMissing<Result>(read: () => Result): Result | undefined {
   try {
-    return Deno.readTextFileSync(path);
+    return read();
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
 }
 
-function readDirectory(path: string): string[] {
-  try {
-    return [...Deno.readDirSync(path)].map(({ name }) => name);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return [];
-    throw error;
-  }
-}
-
 function writeNew(path: string, text: string): void {
-  Deno.writeTextFileSync(path, text, { createNew: true, mode: FILE_MODE });
+  attempt(path, () => Deno.writeTextFileSync(path, text, { createNew: true, mode: FILE_MODE }));
 }
 
 /** A reader sees the old file or the new one, and never half of one. */
 function replace(path: string, text: string): void {
   const unfinished = `${path}.unfinished`;
-  Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });
-  Deno.renameSync(unfinished, path);
+  attempt(path, () => {
+    Deno.writeTextFileSync(unfinished, text, { mode: FILE_MODE });
+    Deno.renameSync(unfinished, path);
+  });
+}
+
+function attempt<Result>(path: string, run: () => Result): Result {
+  try {
+    return run();
+  } catch (error) {
+    throw new IoError(`cannot use ${path}`, error, "give --dir a directory that can be read and written");
+  }
 }

@@ -35,7 +35,17 @@ export function hasToken({ values }: Pick<Arguments, "values">): boolean {
     (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;
 }
 
+/** How every token of `drafty token add` begins. */
+export const TOKEN_START = "drafty_";
+
+/** Refuses a token in the place of a name or a path: an error that repeated the word would print the secret. */
+export function requireNoToken(word: string, wanted: string): void {
+  if (!new RegExp(`^${TOKEN_START}[\\w-]{40,}$`).test(word)) return;
+  throw new UsageError(`a token was given in the place of ${wanted}`);
+}
+
 function tokenIn(path: string): string {
+  requireNoToken(path, "its file; name the file, or put the token into DRAFTY_TOKEN");
   let text: string;
   try {
     text = Deno.readTextFileSync(path).trim();

@@ -7,6 +7,7 @@ import { nameOf } from "../client/mod.ts";
 import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
+import { remedyOf, silenceAt } from "../explanation/silence.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
@@ -50,10 +51,10 @@ export async function status(context: ActionContext): Promise<number> {
   );
   if (!statuses.some(({ reachable }) => reachable)) {
     const addresses = context.targets.map(({ address }) => nameOf(address)).join(", ");
-    throw new CommandError(
-      "unreachable",
-      `cannot reach ${addresses}: start the nodes, or check the addresses`,
+    const silences = await Promise.all(
+      context.targets.map(({ address }) => silenceAt(address, context.credentials.platform)),
     );
+    throw new CommandError("unreachable", `cannot reach ${addresses}: ${remedyOf(silences)}`);
   }
   const trouble = troubleNow();
   if (trouble === undefined) return EXIT_CODES.done;

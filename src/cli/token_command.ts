@@ -14,6 +14,7 @@ import {
 import { readPrivateText, replacePrivateText } from "../platform/deno/mod.ts";
 import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { Arguments } from "./arguments.ts";
+import { requireNoToken, TOKEN_START } from "./credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { jsonLine } from "./json.ts";
@@ -23,7 +24,6 @@ import { jsonOfKey, keyText } from "./typed_keys.ts";
 /** Nobody can guess this many bytes, so the hash needs no salt and no slow function. */
 const TOKEN_BYTES = 32;
 /** Programs that look for secrets where none should be can find this. */
-const TOKEN_START = "drafty_";
 const DEFAULT_FILE = "tokens.toml";
 
 export async function runToken(given: Arguments, io: CliIo): Promise<number> {
@@ -94,6 +94,7 @@ function list(given: Arguments, io: CliIo): number {
 }
 
 function remove(name: string, given: Arguments, io: CliIo): number {
+  requireNoToken(name, "its name; drafty token list shows the names");
   const file = new TokenFile(given);
   const blocks = file.text.split(/^(?=\s*\[\[\s*tokens\s*\]\])/m);
   const at = blocks.findIndex((block) => parseTokenFile(block, file.path)[0]?.name === name);

@@ -128,7 +128,7 @@ function plainErrorOf(error: unknown, address?: ServerAddress): unknown {
   }
   const reason = REASONS[code] ??
     (CERTIFICATE_CODE.test(code)
-      ? `its certificate is not valid for this client (${code}): is tls.ca that of the cluster?`
+      ? `its certificate is not valid for this client (${code}): has it ended, and is tls.ca that of the cluster?`
       : undefined);
   return reason === undefined ? error : new Error(reason, { cause: error });
 }

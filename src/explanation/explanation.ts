@@ -15,6 +15,7 @@ import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
 import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./waiting_explanation.ts";
+import { remedyOf } from "./silence.ts";
 
 /** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
@@ -54,7 +55,7 @@ export function explainNode(cluster: ClusterReports, node: number, advise?: Clus
 
 function noAnswer({ unreachable }: ClusterReports): string {
   const addresses = listOf(unreachable.map(shownMissing));
-  return `No node answers at ${addresses}: start the nodes, or check the addresses.`;
+  return `No node answers at ${addresses}: ${remedyOf(unreachable.map(({ silence }) => silence))}.`;
 }
 
 /** Removes repeated sentences. */

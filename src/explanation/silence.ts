@@ -15,6 +15,8 @@ export type Silence =
   | "silent"
   /** Something accepts connections, but sends no answer. */
   | "slow"
+  /** The node answers, but the TLS handshake fails. */
+  | "untrusted"
   /** The node answers, but does not know the token. */
   | "closed";
 
@@ -23,9 +25,18 @@ export const SILENCES: Readonly<Record<Silence, string>> = {
   refused: "nothing listens there",
   unresolvable: "that name is not known here",
   silent: "not even the machine answers: it is down, or cut off from here",
+  untrusted:
+    "it runs, but TLS fails: its certificate has ended, is not from the authority in tls.ca, or it has none",
   closed: "it does not know this token, which others know: its file of tokens is another",
   slow: "it takes connections and says nothing: it is paused, or very busy",
 };
+
+/** What to do if no node answers. */
+export function remedyOf(silences: readonly Silence[]): string {
+  return silences.includes("untrusted")
+    ? "check tls.ca, and the certificates of the nodes"
+    : "start the nodes, or check the addresses";
+}
 
 /** Longer than a packet needs to go around the world. */
 const LIMIT_MS = 400;
@@ -37,6 +48,7 @@ export async function silenceAt(address: ServerAddress, platform = denoPlatform(
     return "slow";
   } catch (error) {
     if (/refused/i.test(String(error))) return "refused";
+    if (/certificate|TLS/.test(String(error))) return "untrusted";
     return /lookup|resolve/i.test(String(error)) ? "unresolvable" : "silent";
   }
 }

@@ -1,5 +1,6 @@
 /** `drafty cert` as a person uses it, and whether a node takes what it makes. */
-import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
+import { X509Certificate } from "node:crypto";
+import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { readCredentials } from "../../src/platform/deno/credentials.ts";
@@ -79,6 +80,56 @@ certTest("one authority replaces another in three steps, and each leaves what no
   take();
   assertEquals((await run("cert", "init", "--retire", "--dir", dir)).exitCode, 0);
   take();
+});
+
+certTest("another authority certifies no old key, which may be stolen, and none is lost", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  await run("cert", "node", "1", "--dir", dir);
+  const key = () => readCredentials(nodeFiles(dir), NODE_1, Date.now()).key;
+  const stolen = key();
+  await run("cert", "init", "--next", "--dir", dir);
+  assertStringIncludes((await run("cert", "node", "1", "--dir", dir)).out, "a new key");
+  const renewed = key();
+  assertNotEquals(renewed, stolen);
+  await run("cert", "node", "1", "--dir", dir);
+  assertEquals(key(), renewed);
+  const aside = [...Deno.readDirSync(dir)].filter(({ name }) => name.startsWith("node-1.old-"));
+  assertEquals(aside.map(({ name }) => Deno.readTextFileSync(`${dir}/${name}`)), [stolen]);
+});
+
+certTest("a renewal keeps the hosts of a certificate, unless it is told others", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  const hostsAfter = async (...words: string[]) => {
+    await run("cert", "node", "1", "--dir", dir, ...words);
+    return new X509Certificate(Deno.readTextFileSync(nodeFiles(dir).cert)).subjectAltName ?? "";
+  };
+  const first = await hostsAfter("--host", "db.example,10.1.1.1,fd00::1");
+  assertMatch(first, /db.example.*10.1.1.1.*fd00/i);
+  assertEquals(await hostsAfter(), first);
+  assertMatch(await hostsAfter("--host", "other.example"), /127.0.0.1, DNS:other.example$/);
+});
+
+certTest("whoever retires an authority is told which certificates go with it", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  for (const node of ["1", "2"]) await run("cert", "node", node, "--dir", dir);
+  await run("cert", "init", "--next", "--dir", dir);
+  await run("cert", "node", "1", "--dir", dir);
+  const { err } = await run("cert", "init", "--retire", "--dir", dir);
+  assertStringIncludes(err, `not valid any more: ${dir}/node-2.pem;`);
+  assertMatch(
+    (await run("cert", "show", "--dir", dir)).out,
+    /node 1 +drafty +until.*\n.*node 2 +drafty +no: not from/,
+  );
+});
+
+certTest("drafty cert names a file that it cannot use", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  const errorOf = async (...words: string[]) => (await run("cert", ...words)).err;
+  assertStringIncludes(await errorOf("init", "--dir", `${dir}/ca.pem`), "give --dir a directory");
+  Deno.writeTextFileSync(nodeFiles(dir).key, "junk");
+  assertStringIncludes(await errorOf("node", "1", "--dir", dir), "node-1.key is no key of ECDSA P-256");
+  Deno.writeTextFileSync(nodeFiles(dir).ca, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
+  assertStringIncludes(await errorOf("show", "--dir", dir), "ca.pem holds a damaged certificate");
 });
 
 certTest("a node refuses files that are not its own, not a pair, or open to others", async (dir) => {

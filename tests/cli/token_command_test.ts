@@ -100,3 +100,12 @@ Deno.test("a token on a command line is refused, and not repeated", async () => 
     assertMatch(err, /DRAFTY_TOKEN/);
   }
 });
+
+tokenTest("a token in the place of its name or its file is not printed", async (_folder, config) => {
+  const token = (await run("token", "add", "shop", "--role", "write", "--config", config)).out.trim();
+  for (const words of [["token", "remove", token], ["client", "get", "k", "--token-file", token]]) {
+    const { exitCode, err } = await run(...words, "--config", config);
+    assertEquals([exitCode, err.includes(token)], [2, false], err);
+    assertStringIncludes(err, "a token was given in the place of");
+  }
+});

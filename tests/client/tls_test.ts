@@ -1,7 +1,14 @@
 /** Clients of real nodes over TLS, with and without certificates of their own. */
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
-import { connect, DraftyClient, type DraftyClientOptions, type TlsOptions } from "../../src/client/mod.ts";
+import {
+  connect,
+  DraftyClient,
+  type DraftyClientOptions,
+  type TlsOptions,
+  tlsPlatform,
+} from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
+import { silenceAt } from "../../src/explanation/silence.ts";
 import { startNode } from "../../src/gateways/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
@@ -87,6 +94,12 @@ testOnLoopback(
       await failureOf(cluster.options({ ca: HOME.cert }, { ...brief, cluster: { id: "away" } })),
       /that of node \d of cluster "home", and this client talks to cluster "away"/,
     );
+
+    const silence = await silenceAt(
+      { host: HOST, port: cluster.port(1, 1) },
+      tlsPlatform({ ca: FOREIGN.cert }),
+    );
+    assertEquals(silence, "untrusted");
 
     using http = Deno.createHttpClient({ caCerts: [HOME.cert] });
     const url = `https://localhost:${cluster.port(2, 2)}/healthz`;

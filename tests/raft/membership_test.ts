@@ -104,7 +104,7 @@ Deno.test("a member goes by an entry, and moves by one: the id stays, the addres
 Deno.test("neither of two voters is moved, for each is needed to take a wrong address back; the only voter is", () => {
   const elsewhere = { host: "elsewhere", peerPort: 1, clientPort: 2 };
   const refusalsOf = (voters: number[], id: number) => {
-    const leader = settledLeaderOf(voters);
+    const leader = settledLeaderOf(voters, 2);
     leader.changeMembers(1, move(id, elsewhere));
     return leader.settle().refused.map(({ code }) => code);
   };

@@ -43,7 +43,10 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g
  * @throws {CredentialsError | ConfigError}
  */
 export function readCredentials(paths: CredentialPaths, owner: CertifiedName, nowMs: number): Credentials {
-  const key = readPrivateText(paths.key);
+  const key = readPrivateText(
+    paths.key,
+    "each node has a key of its own, which is made with its certificate",
+  );
   const [ca, cert] = [textOf(paths.ca), textOf(paths.cert)];
   const authorities = certificatesIn(ca, paths.ca);
   const [own, ...chain] = certificatesIn(cert, paths.cert) as [X509Certificate, ...X509Certificate[]];
@@ -75,7 +78,8 @@ function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): s
   return undefined;
 }
 
-function certificatesIn(text: string, path: string): X509Certificate[] {
+/** @throws {CredentialsError} if there is none */
+export function certificatesIn(text: string, path: string): X509Certificate[] {
   try {
     const found = [...text.matchAll(CERTIFICATE)].map(([pem]) => new Certificate(pem));
     if (found.length > 0) return found;
@@ -87,7 +91,7 @@ function certificatesIn(text: string, path: string): X509Certificate[] {
   );
 }
 
-function hasIssued(authority: X509Certificate, own: X509Certificate): boolean {
+export function hasIssued(authority: X509Certificate, own: X509Certificate): boolean {
   return own.checkIssued(authority) && own.verify(authority.publicKey);
 }
 

@@ -13,9 +13,10 @@ const MAX_BYTES = 1024 * 1024;
 /**
  * The text of a file that only its owner may read.
  *
+ * @param ifMissing what to do if there is no such file
  * @throws {ConfigError} if it cannot be read, or others can read it
  */
-export function readPrivateText(path: string): string {
+export function readPrivateText(path: string, ifMissing = "copy it from another node, or make it"): string {
   let text: string;
   let mode: number | null;
   try {
@@ -27,7 +28,7 @@ export function readPrivateText(path: string): string {
     if (!info.isFile) throw new Error("it is no file");
   } catch (error) {
     const why = error instanceof Deno.errors.NotFound
-      ? "there is no such file; copy it from another node, or make it"
+      ? `there is no such file; ${ifMissing}`
       : reasonOf(error);
     throw new ConfigError(path, `cannot be read: ${why}`, { code: "noSecretFile" });
   }

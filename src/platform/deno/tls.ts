@@ -14,6 +14,7 @@ import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
 import type { Credentials } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
+import { ProvenConnections } from "./proven_connections.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { connect, createSecureContext, createServer } = await import("node:tls");
@@ -22,6 +23,7 @@ const VERSION = { minVersion: "TLSv1.3" } as const;
 
 /** The credentials of a node, in use. */
 export class TlsIdentity {
+  readonly proven = new ProvenConnections();
   #credentials: Credentials;
   #context: SecureContext;
 
@@ -34,9 +36,10 @@ export class TlsIdentity {
     return this.#credentials;
   }
 
-  /** New connections use these from now on. */
+  /** New connections use these from now on. Open ones end if their other side is trusted no more. */
   renew(credentials: Credentials): void {
     this.#context = contextOf(credentials);
+    if (credentials.ca !== this.#credentials.ca) this.proven.closeUntrusted(credentials.ca);
     this.#credentials = credentials;
   }
 
@@ -55,7 +58,10 @@ export class TlsIdentity {
     const abort = () => socket.destroy();
     signal.addEventListener("abort", abort, { once: true });
     return new Promise<ByteStream>((resolve, reject) => {
-      socket.once("secureConnect", () => resolve(new NetStream(socket, proofOf(socket), traffic)));
+      socket.once("secureConnect", () => {
+        this.proven.add(socket);
+        resolve(new NetStream(socket, proofOf(socket), traffic));
+      });
       socket.on("error", (error) => reject(plainErrorOf(error)));
       socket.once("close", () => reject(new Error(REASONS.ECONNRESET)));
     }).finally(() => signal.removeEventListener("abort", abort));

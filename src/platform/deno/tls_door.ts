@@ -15,6 +15,8 @@ import { openForTls } from "./tls_port.ts";
 const DAY_MS = 24 * 60 * 60 * 1_000;
 /** From so long before the end of the certificate on, the log says once a day that it has to be renewed. */
 const WARNING_MS = 30 * DAY_MS;
+/** How often the certificates of open connections are checked for their end. */
+const CHECK_MS = 1_000;
 
 export interface TlsDoorOptions {
   readonly tls: TlsConfig;
@@ -29,7 +31,7 @@ export class TlsDoor implements NodeCertificate {
   readonly #identity: TlsIdentity;
   readonly #listeners = new Set<() => void>();
   readonly #stopFollowing: () => void;
-  readonly #reminder: ReturnType<typeof setInterval>;
+  readonly #timers: readonly ReturnType<typeof setInterval>[];
 
   /** @throws {DraftyError} if the files cannot be used */
   constructor(options: TlsDoorOptions) {
@@ -37,7 +39,10 @@ export class TlsDoor implements NodeCertificate {
     this.#paths = pathsOf(options.tls, options.node);
     this.#identity = new TlsIdentity(this.#read());
     this.#stopFollowing = followFiles(Object.values(this.#paths), () => this.#renew());
-    this.#reminder = setInterval(() => this.#remind(), DAY_MS);
+    this.#timers = [
+      setInterval(() => this.#remind(), DAY_MS),
+      setInterval(() => this.#identity.proven.closeEnded(Date.now()), CHECK_MS),
+    ];
     this.#remind();
   }
 
@@ -72,7 +77,7 @@ export class TlsDoor implements NodeCertificate {
 
   close(): void {
     this.#stopFollowing();
-    clearInterval(this.#reminder);
+    for (const timer of this.#timers) clearInterval(timer);
   }
 
   /** Uses the files anew. Wrong ones change nothing: one of them may have been replaced, and the other not yet. */

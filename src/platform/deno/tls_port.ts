@@ -133,7 +133,12 @@ export class TlsPort implements CountingPort {
     const { credentials } = this.#identity;
     if (this.#handshakes !== undefined && this.#madeOf === credentials) return this.#handshakes;
     const server = this.#identity.makeServer();
-    server.on("secureConnection", (socket: TLSSocket) => this.#hand(socket, proofOf(socket)));
+    server.on("secureConnection", (socket: TLSSocket) => {
+      this.#identity.proven.add(socket);
+      this.#hand(socket, proofOf(socket));
+      // The authorities may have changed during the handshake.
+      if (this.#identity.credentials.ca !== credentials.ca) socket.destroy();
+    });
     server.on("tlsClientError", ({ message }: Error, socket: TLSSocket) => {
       this.#failed({ message: `the TLS handshake failed: ${message}`, isShortage: false });
       socket.destroy();

@@ -9,10 +9,10 @@ import { peerProblemOf, type Trust } from "../../../src/node/proofs.ts";
 import { TroubleLog } from "../../../src/node/trouble_log.ts";
 import { AcceptingPort } from "../../../src/platform/deno/accepting_port.ts";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
-import type { TlsIdentity } from "../../../src/platform/deno/tls.ts";
+import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
 import { openForTls } from "../../../src/platform/deno/tls_port.ts";
 import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
-import { certified, CLUSTER, credentials, FOREIGN, identityOf, type Wish } from "./certificates.ts";
+import { certified, CLUSTER, credentials, FOREIGN, HOME, identityOf, type Wish } from "./certificates.ts";
 import { voteRequestFrame } from "../../packraft/peer_packets.ts";
 
 const TLS = { clusterId: CLUSTER, tls: { ca: "", isOptional: false } };
@@ -198,3 +198,44 @@ testOnLoopback("a certificate can be replaced, and an authority too, while other
   assertEquals((await meeting.send(second)).here, "");
   assertEquals(meeting.received, [2]);
 });
+
+testOnLoopback(
+  "an open connection ends with the certificate of its other side, or with its authority",
+  async () => {
+    const both = HOME.cert + FOREIGN.cert;
+    const own = await certified(nodeNamed(1), { authority: FOREIGN });
+    const identity = new TlsIdentity(credentials(own, both));
+    const listener = Deno.listen({ hostname: HOST, port: 0 });
+    const address = listener.addr;
+    const port = await openForTls([listener], identity);
+    const open = new Set<number | undefined>();
+    port.begin((stream) => {
+      const node = stream.proof?.name?.node;
+      open.add(node);
+      stream.begin({ came() {}, taken() {}, ended: () => open.delete(node) });
+    }, () => {});
+    const wishes: [node: number, wish: Wish][] = [
+      [2, { authority: HOME }],
+      [3, { authority: FOREIGN, fromDay: -1 }],
+      [4, { authority: FOREIGN }],
+    ];
+    const streams = await Promise.all(wishes.map(async ([node, wish]) => {
+      const other = new TlsIdentity(credentials(await certified(nodeNamed(node), wish), both));
+      return await other.connect(HOST, address.port, new AbortController().signal, { ...port.traffic });
+    }));
+    const untilOpen = async (...nodes: number[]) => {
+      await until(() => open.size === nodes.length, `connections of nodes ${nodes}`);
+      assertEquals(open, new Set(nodes));
+    };
+    await untilOpen(2, 3, 4);
+    identity.renew(credentials(own, FOREIGN.cert));
+    await untilOpen(3, 4);
+    const DAY_MS = 86_400_000;
+    identity.proven.closeEnded(Date.now() + 1.5 * DAY_MS);
+    await untilOpen(4);
+    identity.proven.closeEnded(Date.now() + 3 * DAY_MS);
+    await untilOpen();
+    for (const stream of streams) stream.close();
+    await new Promise<void>((freed) => port.close(freed));
+  },
+);
