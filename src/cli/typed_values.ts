@@ -14,8 +14,9 @@ import { jsonText, lineOf } from "./render.ts";
 
 /** Data with more levels is shown in another form than JSON. */
 const MAX_DEPTH = 100;
-/** The text of the largest value fits several times, unless the value names its parts again and again. */
-const TEXT_LIMITS = { characters: 10_000_000, partCharacters: Infinity, depth: MAX_DEPTH };
+/** The text of a value may have so many characters for each byte, and so many more for parts that it repeats. */
+const CHARACTERS_PER_BYTE = 8;
+const MAX_REPEATED_CHARACTERS = 200_000;
 const U64_BYTES = 8;
 const encoder = new TextEncoder();
 
@@ -67,7 +68,7 @@ export function u64Bytes(text: string): Uint8Array {
 export function valueLine(entry: Entry): string {
   if (entry.encoding === "bytes") return lineOf(entry.value);
   if (entry.encoding === "u64") return `${entry.data}`;
-  const shown = showableData(entry.value, TEXT_LIMITS);
+  const shown = showable(entry);
   if ("instead" in shown) return shown.instead;
   return isPlainData(shown.data) ? jsonText(shown.data) : shownData(shown.data);
 }
@@ -83,7 +84,7 @@ export function valueAlone(entry: Entry): string | Uint8Array {
 export function valueJson(entry: Entry): unknown {
   if (entry.encoding === "bytes") return jsonOf(entry.value);
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
-  const shown = showableData(entry.value, TEXT_LIMITS);
+  const shown = showable(entry);
   return "data" in shown && isPlainData(shown.data) ? shown.data : { v8: entry.value.toHex() };
 }
 
@@ -106,6 +107,11 @@ export function isPlainData(data: unknown, seen?: Set<object>, depth = 0): boole
 function isPlainList(list: readonly unknown[]): boolean {
   const keys = Object.keys(list);
   return keys.length === list.length && (keys.length === 0 || keys.at(-1) === `${list.length - 1}`);
+}
+
+function showable({ value }: Entry) {
+  const characters = CHARACTERS_PER_BYTE * value.length + MAX_REPEATED_CHARACTERS;
+  return showableData(value, { characters, partCharacters: Infinity, depth: MAX_DEPTH });
 }
 
 function shownData(data: unknown): string {

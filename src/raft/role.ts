@@ -138,3 +138,15 @@ export interface RejoinAnswer extends
 }
 
 export type Role = Follower | PreCandidate | Candidate | Leader | Rejoining;
+
+/** When a server in this role next has something to do. */
+export function dueMsOf(role: Role, electionDeadlineMs: number): number {
+  switch (role.name) {
+    case "leader":
+      return role.heartbeatDueMs;
+    case "rejoining":
+      return role.askDueMs;
+    default:
+      return electionDeadlineMs;
+  }
+}

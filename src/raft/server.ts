@@ -29,7 +29,7 @@ import { levelAt, maybeRaiseLevel } from "./raising.ts";
 import { handleLifeNotice, whyOfAnotherLife } from "./lives.ts";
 import { malformationOf } from "./malformed.ts";
 import { absurdityOf } from "./numbers.ts";
-import type { Role } from "./role.ts";
+import { dueMsOf } from "./role.ts";
 import { handleChangeMembers } from "./membership.ts";
 import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";
 import { memberOf } from "./configurations.ts";
@@ -435,16 +435,4 @@ function addressOf(state: ServerState, node: NodeId): MemberAddress | undefined 
   const told = configurationsInPlay(state.role).toReversed();
   const members = told.map((one) => memberOf(one, node));
   return members.find((member) => member !== undefined) ?? state.configurations.addressOf(node);
-}
-
-/** When a server in this role next has something to do. */
-function dueMsOf(role: Role, electionDeadlineMs: number): number {
-  switch (role.name) {
-    case "leader":
-      return role.heartbeatDueMs;
-    case "rejoining":
-      return role.askDueMs;
-    default:
-      return electionDeadlineMs;
-  }
 }

@@ -10,6 +10,7 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { permitted, run, runWith } from "./capture.ts";
+import { untilLeads } from "../node/loopback.ts";
 import { TypedTerminal } from "./typed_terminal.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "env");
@@ -35,7 +36,8 @@ function consoleTest(
       const folder = Deno.makeTempDirSync({ prefix: "drafty-console-" });
       const ports = freePorts("127.0.0.1", 2);
       const config = parseClusterConfig(clusterToml(1, ports), "the test");
-      const log = () => {};
+      const lines: string[] = [];
+      const log = (line: string) => lines.push(line);
       const node = await startNode({
         config,
         node: 1,
@@ -48,6 +50,7 @@ function consoleTest(
       const server = `127.0.0.1:${ports[1]}`;
       try {
         using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
+        await untilLeads(lines); // the tests count requests too
         await client.put("colour", "green");
         const type = async (...words: string[]) => {
           const { exitCode, out, err } = await run("console", "--server", server, ...words);

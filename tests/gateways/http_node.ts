@@ -85,6 +85,10 @@ export class HttpNode implements AsyncDisposable {
     return new HttpNode(cluster);
   }
 
+  get lines(): readonly string[] {
+    return this.#cluster.lines;
+  }
+
   get clientPort(): number {
     return this.#cluster.config.nodes[0]?.clientPort ?? 0;
   }

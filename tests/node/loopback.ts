@@ -93,6 +93,11 @@ export async function until(isSo: () => boolean, what: string, limitMs = 30_000)
   }
 }
 
+/** Waits until the lines of a node's log say that it leads. Even a cluster of one listens for others first. */
+export function untilLeads(lines: readonly string[]): Promise<void> {
+  return until(() => lines.some((line) => line.includes("to leader in term")), "a leader");
+}
+
 export async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {
   for (let offset = 0; offset < bytes.length;) offset += await connection.write(bytes.subarray(offset));
 }

@@ -4,7 +4,7 @@ import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts"
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
-import { HOST, pause, readToEnd, testOnLoopback, until } from "./loopback.ts";
+import { HOST, pause, readToEnd, testOnLoopback, until, untilLeads } from "./loopback.ts";
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
@@ -46,6 +46,7 @@ class Fixture implements AsyncDisposable {
       log: (line) => this.lines.push(line),
     });
     this.#started.push(running);
+    if (this.config.nodes.length === 1) await untilLeads(this.lines);
     return running;
   }
 

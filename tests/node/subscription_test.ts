@@ -22,7 +22,7 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import { NewsStream } from "../../src/replica/news_stream.ts";
 import { questionOf } from "../kv/store_commands.ts";
-import { HOST, testOnLoopback, until, writeAll } from "./loopback.ts";
+import { HOST, testOnLoopback, until, untilLeads, writeAll } from "./loopback.ts";
 
 const decoder = new TextDecoder();
 
@@ -204,13 +204,15 @@ async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly 
   const directory = Deno.makeTempDirSync({ prefix: "drafty-subscription-" });
   const text = `[cluster]\nid = "t"\n${settings}` +
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
+  const lines: string[] = [];
   const node = await startNode({
     config: parseClusterConfig(text, "the test"),
     node: 1,
     dataDirectory: `${directory}/1`,
     isNewCluster: true,
-    log: () => {},
+    log: (line) => lines.push(line),
   });
+  await untilLeads(lines);
   return {
     port,
     async [Symbol.asyncDispose]() {
