@@ -5,6 +5,10 @@
  * can say so to the other side, and in its own log. Deno checks in either case that the other side has the key of the
  * certificate that it shows.
  *
+ * A resumed session proves nothing. Deno hands out a ticket after every handshake, also after one with a certificate
+ * that does not count, and calls every resumed session authorized. So anybody could come back as any node. Deno has no
+ * way to hand out no tickets.
+ *
  * @module
  */
 import type { SecureContext, TLSSocket } from "node:tls";
@@ -101,6 +105,12 @@ function contextOf({ ca, cert, key }: Credentials): SecureContext {
 export function proofOf(socket: TLSSocket): Proof {
   const { subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
   if (valid_to === undefined) return { name: undefined, problem: "it shows no certificate" };
+  if (socket.isSessionReused()) {
+    return {
+      name: undefined,
+      problem: "it resumes a TLS session, and its certificate counts only in a full handshake",
+    };
+  }
   const name = nameInCertificate(subjectaltname);
   if (socket.authorized && name !== undefined) return { name, problem: "" };
   if (socket.authorized) return { name, problem: "its certificate names neither a node nor a client" };

@@ -13,6 +13,8 @@ import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
 import { openForTls } from "../../../src/platform/deno/tls_port.ts";
 import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
 import { certified, CLUSTER, credentials, FOREIGN, HOME, identityOf, type Wish } from "./certificates.ts";
+import { run } from "../../gateways/kv_clients.ts";
+import { processProblem, testOnProcesses } from "../../chaos/registration.ts";
 import { voteRequestFrame } from "../../packraft/peer_packets.ts";
 
 const TLS = { clusterId: CLUSTER, tls: { ca: "", isOptional: false } };
@@ -236,6 +238,38 @@ testOnLoopback(
     identity.proven.closeEnded(Date.now() + 3 * DAY_MS);
     await untilOpen();
     for (const stream of streams) stream.close();
-    await new Promise<void>((freed) => port.close(freed));
+    await told((done) => port.close(done));
   },
+);
+
+/** Connects twice, the second time with the ticket of the first, and prints whether that worked. Deno cannot do it. */
+const RESUMING = `
+  const { PORT: port, CERT: cert, KEY: key } = process.env;
+  const visit = (session, ticketed) => {
+    const socket = require("node:tls").connect({ host: "${HOST}", port, cert, key, session, rejectUnauthorized: false });
+    socket.once("session", ticketed).once("secureConnect", () => console.log(socket.isSessionReused()));
+    socket.on("data", () => socket.destroy());
+  };
+  visit(undefined, (session) => visit(session, () => {}));
+`;
+
+testOnProcesses(
+  "a certificate that was refused does not count when its session is resumed",
+  async () => {
+    const listener = Deno.listen({ hostname: HOST, port: 0 });
+    const env = { PORT: `${listener.addr.port}` };
+    const port = await openForTls([listener], await identityOf(nodeNamed(1)));
+    const names: (CertifiedName | undefined)[] = [];
+    port.begin((stream) => {
+      names.push(stream.proof?.name);
+      stream.begin({ came() {}, taken() {}, ended() {} });
+      stream.write(Uint8Array.of(0));
+      stream.close();
+    }, () => {});
+    const { cert, key } = await certified(nodeNamed(2), { authority: FOREIGN });
+    assertEquals(await run("node", ["-e", RESUMING], { ...env, CERT: cert, KEY: key }), "false\ntrue\n");
+    assertEquals(names, [undefined, undefined]);
+    await told((done) => port.close(done));
+  },
+  processProblem ?? await run("node", ["--version"]).then(() => undefined, () => "there is no node here"),
 );
