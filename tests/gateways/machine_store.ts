@@ -27,6 +27,8 @@ export class MachineStore implements ConnectStore {
   readonly reads: Read[] = [];
   /** Thrown by whatever is asked next. */
   failure: Error | undefined;
+  /** Whether a watch waits in vain for its beginning. */
+  isOutOfTouch = false;
   #index = 0;
 
   close() {}
@@ -59,6 +61,9 @@ export class MachineStore implements ConnectStore {
   }
 
   async *watch(_space: string, _keys: readonly Uint8Array[], signal: AbortSignal) {
+    if (this.isOutOfTouch) {
+      await new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+    }
     let wake = () => {};
     const changed = () => wake();
     this.#listeners.add(changed);

@@ -102,3 +102,13 @@ Deno.test("a node that has lost the others lets go of those who watch", async ()
   assertEquals(await watch.next(), undefined);
   assertEquals(door.store.watchCount, 0);
 });
+
+Deno.test("a watch that is ended before it has begun gets an answer after which clients try again", async () => {
+  const door = new Door();
+  door.store.isOutOfTouch = true;
+  const answer = door.send("/kv/watch", WATCH_A);
+  await settled();
+  door.store.failure = new NotDoneError("nobody leads");
+  door.clock.pass(5_000);
+  assertEquals((await answer).status, 503);
+});

@@ -14,7 +14,7 @@ import { FramePace } from "./frame_pace.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
-import type { ConnectStore } from "./store.ts";
+import { type ConnectStore, NotDoneError } from "./store.ts";
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
@@ -67,8 +67,10 @@ export class Watches {
     try {
       await shared.begun;
     } catch (error) {
+      // If this node has ended it meanwhile, the error says only that. Clients do not try again after such a one.
+      const wasEnded = shared.isOver;
       body.end();
-      throw error;
+      throw wasEnded ? new NotDoneError("this node cannot begin a watch at the moment") : error;
     }
     return body.stream;
   }
