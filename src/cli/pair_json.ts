@@ -42,7 +42,7 @@ function storedJson(entry: Entry): JsonObject {
   if (entry.encoding === "bytes") return { value: jsonOf(entry.value) };
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
   const read = readableData(entry.value);
-  return read !== undefined && isPlainData(read.data, new Set())
+  return read !== undefined && isPlainData(read.data, { isExact: true })
     ? { json: read.data }
     : { v8: entry.value.toHex() };
 }

@@ -88,19 +88,24 @@ export function valueJson(entry: Entry): unknown {
   return "data" in shown && isPlainData(shown.data) ? shown.data : { v8: entry.value.toHex() };
 }
 
-/**
- * Whether JSON can express the data.
- *
- * @param seen with a set, an object that is named twice counts as a loss: JSON would make two of it
- */
-export function isPlainData(data: unknown, seen?: Set<object>, depth = 0): boolean {
-  if (depth > MAX_DEPTH) return false;
-  if (data === null || typeof data === "string" || typeof data === "boolean") return true;
-  if (typeof data === "number") return Number.isFinite(data) && !Object.is(data, -0);
-  if (typeof data !== "object" || seen?.has(data) === true) return false;
-  seen?.add(data);
-  const isPlain = Array.isArray(data) ? isPlainList(data) : Object.getPrototypeOf(data) === Object.prototype;
-  return isPlain && Object.values(data).every((member) => isPlainData(member, seen, depth + 1));
+/** Whether JSON can express the data. With `isExact`, no object may be named twice: JSON would make two of it. */
+export function isPlainData(data: unknown, { isExact = false } = {}): boolean {
+  // The objects around the present part; if exact, all that were met.
+  const met = new Set<object>();
+  const isPlain = (part: unknown, depth: number): boolean => {
+    if (depth > MAX_DEPTH) return false;
+    if (part === null || typeof part === "string" || typeof part === "boolean") return true;
+    if (typeof part === "number") return Number.isFinite(part) && !Object.is(part, -0);
+    if (typeof part !== "object" || met.has(part)) return false;
+    if (!(Array.isArray(part) ? isPlainList(part) : Object.getPrototypeOf(part) === Object.prototype)) {
+      return false;
+    }
+    met.add(part);
+    const areMembersPlain = Object.values(part).every((member) => isPlain(member, depth + 1));
+    if (!isExact) met.delete(part);
+    return areMembersPlain;
+  };
+  return isPlain(data, 0);
 }
 
 /** Whether an array has no holes, and no members with names. Those would come after the last index. */

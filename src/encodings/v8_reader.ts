@@ -146,6 +146,8 @@ class V8Reader {
     const length = this.#input.varint();
     if (length >= 2 ** 32) throw this.#input.broken(`no array is as long as ${length}`);
     const array = this.#begun<unknown[]>([]);
+    // At the greatest length V8 keeps no room for holes, and then stays so. Else 10 B could take 240 MB.
+    array.length = 2 ** 32 - 1;
     array.length = length;
     return this.#withLength(array, TAG.sparseArrayEnd, length);
   }

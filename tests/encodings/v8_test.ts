@@ -43,6 +43,16 @@ Deno.test("versions 13 to 16 are read, and no others", () => {
   assertEquals(decodeV8(Uint8Array.fromHex("ff0d4203010203564201025f")), Uint8Array.of(2, 3));
 });
 
+Deno.test("long arrays of holes take no memory", () => {
+  const holes = () => Object.assign([], { length: 2 ** 32 - 1 });
+  const bytes = encodeV8(Array.from({ length: 4 }, () => Object.assign(holes(), { length: 30_000_000 })));
+  const before = Deno.memoryUsage().heapUsed;
+  const arrays = decodeV8(bytes) as unknown[][];
+  const tookBytes = Deno.memoryUsage().heapUsed - before;
+  assertEquals(arrays.map(({ length }) => length), Array(4).fill(30_000_000));
+  assertEquals(tookBytes < 50_000_000, true, `${tookBytes} B`);
+});
+
 Deno.test("an array that could have had holes is read as V8 meant it", () => {
   // [undefined, undefined] as V8 writes it where there once were holes.
   assertEquals(decodeV8(Uint8Array.fromHex("ff10610249005f49025f400202")), [undefined, undefined]);
