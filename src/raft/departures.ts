@@ -43,7 +43,9 @@ export function maybeAskIfRemoved(state: ServerState): void {
   const { id, currentTerm: term, role } = state;
   if (role.name !== "follower" || term === 0 || isRemoved(state)) return;
   // A server that owes entries asks more than this (`maybeAskAnew`).
-  if (state.isInDebt || memberOf(state.configuration, id) === undefined) return;
+  if (state.isInDebt) return;
+  // One that has begun a life was a member, even if its log is too short to say so.
+  if (state.life === 0 && memberOf(state.configuration, id) === undefined) return;
   for (const to of state.voters) {
     if (to !== id) state.outbox.send({ to, message: { type: "PreVoteRequest", term, ...state.logEnd } });
   }

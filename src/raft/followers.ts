@@ -8,7 +8,7 @@ import { maybeForgetDispute } from "./divergence.ts";
 import { newProgress, type Progress } from "./progress.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { NodeId } from "./types.ts";
+import type { Configuration, NodeId } from "./types.ts";
 
 /** How long one that has left is told so, in election timeouts. */
 const FAREWELL_TIMEOUTS = 10;
@@ -34,6 +34,22 @@ export function beginAnew(state: ServerState, leader: Leader, node: NodeId): voi
   // The next heartbeat begins the round and carries its number: earlier answers have a lower one.
   reads.round++;
   leader.progress.set(node, newProgress(state.log.lastIndex, state.nowMs, reads.round));
+}
+
+/** A leader seeks a member at its new address once the move is committed. `before` was committed until now. */
+export function maybeNoteMoves(state: ServerState, leader: Leader, before: Configuration): void {
+  if (state.committedConfiguration === before) return;
+  for (const member of state.committedConfiguration.members) {
+    const [was, progress] = [memberOf(before, member.id), leader.progress.get(member.id)];
+    if (was === undefined || progress === undefined || state.options.addresses.isSame(was, member)) continue;
+    progress.movedRound = ++leader.reads.round; // the next heartbeat begins the round
+  }
+}
+
+/** Whether a member counts as heard only because of what it answered at its old address. */
+export function isHeardOnlyBeforeMove(state: ServerState, leader: Leader, node: NodeId): boolean {
+  const progress = leader.progress.get(node);
+  return progress !== undefined && progress.readRound < progress.movedRound && isHeard(state, leader, node);
 }
 
 /** Whether a member was heard from within the last election timeout. */

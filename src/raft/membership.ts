@@ -16,7 +16,7 @@
  * @module
  */
 import { movedTo, votersOf } from "./configurations.ts";
-import { followMembers, isHeard } from "./followers.ts";
+import { followMembers, isHeard, isHeardOnlyBeforeMove } from "./followers.ts";
 import { LAST_NUMBER } from "./numbers.ts";
 import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
@@ -31,7 +31,7 @@ export function handleChangeMembers(state: ServerState, token: number, change: M
   if (role.name !== "leader") return state.outbox.refuse({ token, reason: "notLeader" });
   if (role.transfer !== undefined) return state.outbox.refuse({ token, reason: "handingOver" });
   // This comes first: an entry that is not committed may be lost again, and must not refuse an operator for good.
-  const notYet = whyNotYet(state, role);
+  const notYet = whyNotYet(state, role) ?? whyUnsure(state, role);
   if (notYet !== undefined) return state.outbox.refuse({ token, reason: "busy", ...notYet });
   const { members, hasAddresses } = state.configuration;
   const problem = problemOf(members, change, state.options.addresses);
@@ -105,6 +105,13 @@ export function whyNotYet(state: ServerState, leader: Leader): Obstacle | undefi
     ? "this leader is new and has committed nothing yet"
     : `the change of entry ${configurations.newest.index} is not committed yet`;
   return { code: "changeUnderWay", detail };
+}
+
+/** Who answers is unclear for a moment after a move. Two wrong addresses in a row could take away the majority. */
+function whyUnsure(state: ServerState, leader: Leader): Obstacle | undefined {
+  const moved = state.voters.find((voter) => isHeardOnlyBeforeMove(state, leader, voter));
+  if (moved === undefined) return undefined;
+  return { code: "changeUnderWay", detail: `node ${moved} has not answered at its new address yet` };
 }
 
 /**

@@ -46,6 +46,8 @@ export interface Progress {
    * with an empty disk since.
    */
   readonly sinceRound: number;
+  /** The first round whose requests go to the address that the follower has now; 0 if it has not moved. */
+  movedRound: number;
   /**
    * Set when the follower has said that its log ends before what it has acknowledged. `round` began when `matchIndex`
    * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
@@ -117,6 +119,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     unloadedSentMs: nowMs,
     readings: newReadings(),
     sinceRound,
+    movedRound: 0,
     doubt: undefined,
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,

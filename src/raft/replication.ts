@@ -9,7 +9,7 @@ import { noteCurrent, noteReading, ownClockMs } from "./ages.ts";
 import { maybeLeave, maybeNoteRemoved } from "./departures.ts";
 import { compareStates, hashAnswer, noteDivergence } from "./divergence.ts";
 import { lastIndexAfter } from "./entry_span.ts";
-import { noteHeard } from "./followers.ts";
+import { maybeNoteMoves, noteHeard } from "./followers.ts";
 import { NO_ROUND } from "./heartbeats.ts";
 import { maybePromote } from "./learners.ts";
 import { maybeNoteForgetful } from "./lives.ts";
@@ -141,7 +141,9 @@ export function maybeCommit(state: ServerState): void {
   );
   const index = state.rules.quorumIndex(matchIndexes, state.quorum);
   if (!state.rules.mayCommit(state.log.termAt(index) ?? 0, state.currentTerm)) return;
+  const before = state.committedConfiguration;
   advanceCommit(state, index);
+  maybeNoteMoves(state, state.role, before);
   maybeLeave(state);
 }
 

@@ -97,6 +97,9 @@ Deno.test("a member goes by an entry, and moves by one: the id stays, the addres
   acknowledge(leader, 3);
 
   leader.changeMembers(2, deregister(2));
+  assertEquals(leader.settle().refused.map(({ reason }) => reason), ["busy"], "that was at the old address");
+  acknowledge(leader, 3);
+  leader.changeMembers(3, deregister(2));
   leader.settle();
   assertEquals(shown(leader.view.configuration), "1 3");
 });

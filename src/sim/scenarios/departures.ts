@@ -139,6 +139,23 @@ export const DEPARTURE_SCENARIOS = [
     c.restart(3);
   }),
 
+  scenario("two-wrong-moves", {
+    nodes: 3,
+    says: "a member that was moved counts as answering only when it has answered at its new address",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    const wrong = c.members.begin({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
+    c.until("node 2 is moved to where it is not", () => wrong.answer !== undefined);
+    for (let attempt = 0; attempt < 20; attempt++) {
+      c.members.begin({ kind: "move", id: 3, address: addressAt(3_001) }, { at: 1 });
+      c.advance(100);
+    }
+    c.put("x", "1", { at: 1 });
+    c.members.move(2);
+  }),
+
   scenario("founder-starts-anew", {
     nodes: 1,
     says:
