@@ -117,9 +117,11 @@ export class Operator {
     if (response !== "refused" && response.type === "RedirectResponse") {
       return this.#attempt(wish, response.leader);
     }
+    // A node that is to be moved listens at its new address already. So "not now" is no reason to give that up.
+    const isMove = wish.request.type === "ChangeMembersRequest" && wish.request.change === "move";
     const isFinal = response !== "refused" &&
       (response.type !== "ErrorResponse" || response.code === "badRequest" ||
-        response.code === "notNow");
+        (response.code === "notNow" && !isMove));
     if (isFinal) return this.#end(wish, response);
     const attempt = ++wish.attempt;
     this.#world.queue.after(PAUSE_MS * (0.5 + this.#random.next()), () => {
