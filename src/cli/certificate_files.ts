@@ -8,6 +8,7 @@
  * @module
  */
 import type { X509Certificate } from "node:crypto";
+import { isIssuedBy, pemsIn } from "../../packraft/mod.ts";
 import type { KeyPair } from "./authority.ts";
 import { CommandError } from "./errors.ts";
 import { IoError } from "./io.ts";
@@ -15,7 +16,6 @@ import { IoError } from "./io.ts";
 /** Loaded with this file: no other command should wait for it. */
 const { X509Certificate: Certificate } = await import("node:crypto");
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----\n?/g;
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 /** This much of the fingerprint names the key of an authority. */
@@ -90,7 +90,7 @@ export class CertificateFiles {
 
   /** Whether one of these authorities has made the certificate, or is it. */
   isFrom(certificate: X509Certificate, authorities: readonly string[]): boolean {
-    return authorities.some((pem) => certificate.verify(new Certificate(pem).publicKey));
+    return isIssuedBy(certificate, authorities.map((pem) => new Certificate(pem)));
   }
 
   /** Takes the key with this name out of use. */
@@ -121,7 +121,7 @@ export class CertificateFiles {
 }
 
 function certificatesIn(text: string, path: string): string[] {
-  const found = [...text.matchAll(CERTIFICATE)].map(([pem]) => `${pem.trimEnd()}\n`);
+  const found = pemsIn(text).map((pem) => `${pem}\n`);
   try {
     for (const pem of found) new Certificate(pem);
   } catch {

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Socket } from "node:net";
+import { isIssuedBy, pemsIn } from "../../packraft/mod.ts";
 import { PermissionError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
 
@@ -19,6 +20,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** The codes of errors about certificates, such as SELF_SIGNED_CERT_IN_CHAIN. */
 const CERTIFICATE_CODE = /CERT|ISSUER|SIGNATURE/;
+const NOT_VALID = "its certificate has ended, or no authority in tls.ca has signed it";
 
 /** The server has ended the handshake. Most likely it does not use TLS. */
 export class HandshakeError extends Error {
@@ -67,7 +69,16 @@ async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
 /** The name in the certificate counts, and not the address: nodes move. */
 async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck): Promise<Socket> {
   const { connect } = await import("node:tls");
+  const { X509Certificate } = await import("node:crypto");
   const { ca, cert, key } = check.options;
+  // The runtime has checked the certificate already, but Deno lets forged ones through (`isIssuedBy`).
+  const isGenuine = (raw: Uint8Array) => {
+    try {
+      return isIssuedBy(new X509Certificate(raw), pemsIn(ca).map((pem) => new X509Certificate(pem)));
+    } catch {
+      return false;
+    }
+  };
   const socket = connect({
     host,
     port,
@@ -75,8 +86,9 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     cert,
     key,
     minVersion: "TLSv1.3",
-    checkServerIdentity(_host, { subjectaltname }) {
-      const problem = check.problemOf(subjectaltname);
+    checkServerIdentity(_host, { raw, subjectaltname, valid_from, valid_to }) {
+      const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
+      const problem = isInTime && isGenuine(raw) ? check.problemOf(subjectaltname) : NOT_VALID;
       return problem === undefined ? undefined : new Error(problem);
     },
   });

@@ -4,7 +4,14 @@
  * @module
  */
 import type { X509Certificate } from "node:crypto";
-import { type CertifiedName, DraftyError, nameInCertificate, wordsOfName } from "../../../packraft/mod.ts";
+import {
+  type CertifiedName,
+  DraftyError,
+  isIssuedBy,
+  nameInCertificate,
+  pemsIn,
+  wordsOfName,
+} from "../../../packraft/mod.ts";
 import { readPrivateText } from "./private_files.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
@@ -35,8 +42,6 @@ export class CredentialsError extends DraftyError {
   override readonly fault = "operator";
 }
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g;
-
 /**
  * Reads the files. Checks all that would else only show when no other node listens to this one.
  *
@@ -49,7 +54,7 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
   );
   const [ca, cert] = [textOf(paths.ca), textOf(paths.cert)];
   const authorities = certificatesIn(ca, paths.ca);
-  const [own, ...chain] = certificatesIn(cert, paths.cert) as [X509Certificate, ...X509Certificate[]];
+  const [own] = certificatesIn(cert, paths.cert) as [X509Certificate];
   const problem = problemOf(own, owner, nowMs);
   if (problem !== undefined) throw new CredentialsError(`tls.cert ${paths.cert}: ${problem}`);
   if (!belongs(key, own)) {
@@ -57,7 +62,7 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
       `tls.key ${paths.key} is not the key of the certificate in ${paths.cert}; give the two files that were made together`,
     );
   }
-  if (![...chain, ...authorities].some((authority) => hasIssued(authority, own))) {
+  if (!isIssuedBy(own, authorities)) {
     throw new CredentialsError(
       `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add its authority`,
     );
@@ -81,7 +86,7 @@ function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): s
 /** @throws {CredentialsError} if there is none */
 export function certificatesIn(text: string, path: string): X509Certificate[] {
   try {
-    const found = [...text.matchAll(CERTIFICATE)].map(([pem]) => new Certificate(pem));
+    const found = pemsIn(text).map((pem) => new Certificate(pem));
     if (found.length > 0) return found;
   } catch {
     // It looks like one, and is none.
@@ -89,10 +94,6 @@ export function certificatesIn(text: string, path: string): X509Certificate[] {
   throw new CredentialsError(
     `${path} holds no certificate; give a file in PEM, with BEGIN CERTIFICATE in it`,
   );
-}
-
-export function hasIssued(authority: X509Certificate, own: X509Certificate): boolean {
-  return own.checkIssued(authority) && own.verify(authority.publicKey);
 }
 
 function belongs(key: string, own: X509Certificate): boolean {

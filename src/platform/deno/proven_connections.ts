@@ -5,26 +5,15 @@
  *
  * @module
  */
+import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
-import { certificatesIn, hasIssued } from "./credentials.ts";
-
-/** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
-const { X509Certificate: Certificate } = await import("node:crypto");
-
-interface Shown {
-  /** In DER. It is read only when the authorities change. */
-  readonly certificate: Uint8Array;
-  readonly endsMs: number;
-}
+import { isIssuedBy } from "../../../packraft/mod.ts";
 
 export class ProvenConnections {
-  readonly #open = new Map<TLSSocket, Shown>();
+  readonly #open = new Map<TLSSocket, { readonly certificate: X509Certificate; readonly endsMs: number }>();
 
-  /** Notes a connection whose handshake is over, if its certificate is valid. */
-  add(socket: TLSSocket): void {
-    if (!socket.authorized) return;
-    const { raw, valid_to } = socket.getPeerCertificate();
-    this.#open.set(socket, { certificate: raw, endsMs: Date.parse(valid_to) });
+  add(socket: TLSSocket, certificate: X509Certificate): void {
+    this.#open.set(socket, { certificate, endsMs: Date.parse(certificate.validTo) });
     socket.once("close", () => this.#open.delete(socket));
   }
 
@@ -33,15 +22,10 @@ export class ProvenConnections {
     for (const [socket, { endsMs }] of this.#open) if (endsMs < nowMs) socket.destroy();
   }
 
-  /**
-   * Closes those whose certificate is not from one of the authorities in `ca`. That includes certificates of an
-   * authority in between. Their owners connect again, and the handshake decides.
-   */
-  closeUntrusted(ca: string): void {
-    const authorities = certificatesIn(ca, "tls.ca");
-    for (const [socket, shown] of this.#open) {
-      const certificate = new Certificate(shown.certificate);
-      if (!authorities.some((authority) => hasIssued(authority, certificate))) socket.destroy();
+  /** Closes those whose certificate is not from one of these authorities. */
+  closeUntrusted(authorities: readonly X509Certificate[]): void {
+    for (const [socket, { certificate }] of this.#open) {
+      if (!isIssuedBy(certificate, authorities)) socket.destroy();
     }
   }
 }

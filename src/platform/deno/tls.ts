@@ -3,7 +3,7 @@
  *
  * Certificates that do not count are not refused here: the node gets a connection whose proof says what is wrong. So it
  * can say so to the other side, and in its own log. Deno checks in either case that the other side has the key of the
- * certificate that it shows.
+ * certificate that it shows. Its word that a certificate counts is not enough (`packraft/certificate_check.ts`).
  *
  * A resumed session proves nothing. Deno hands out a ticket after every handshake, also after one with a certificate
  * that does not count, and calls every resumed session authorized. So anybody could come back as any node. Deno has no
@@ -11,17 +11,19 @@
  *
  * @module
  */
+import type { X509Certificate } from "node:crypto";
 import type { SecureContext, TLSSocket } from "node:tls";
 import type { Server } from "node:net";
-import { type CertifiedName, nameInCertificate } from "../../../packraft/mod.ts";
+import { type CertifiedName, isIssuedBy, nameInCertificate } from "../../../packraft/mod.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
-import type { Credentials } from "./credentials.ts";
+import { certificatesIn, type Credentials } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
 import { ProvenConnections } from "./proven_connections.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { connect, createSecureContext, createServer } = await import("node:tls");
+const { X509Certificate: Certificate } = await import("node:crypto");
 
 const VERSION = { minVersion: "TLSv1.3" } as const;
 
@@ -30,10 +32,12 @@ export class TlsIdentity {
   readonly proven = new ProvenConnections();
   #credentials: Credentials;
   #context: SecureContext;
+  #authorities: readonly X509Certificate[];
 
   constructor(credentials: Credentials) {
     this.#credentials = credentials;
     this.#context = contextOf(credentials);
+    this.#authorities = certificatesIn(credentials.ca, "tls.ca");
   }
 
   get credentials(): Credentials {
@@ -43,8 +47,9 @@ export class TlsIdentity {
   /** New connections use these from now on. Open ones end if their other side is trusted no more. */
   renew(credentials: Credentials): void {
     this.#context = contextOf(credentials);
-    if (credentials.ca !== this.#credentials.ca) this.proven.closeUntrusted(credentials.ca);
+    this.#authorities = certificatesIn(credentials.ca, "tls.ca");
     this.#credentials = credentials;
+    this.proven.closeUntrusted(this.#authorities);
   }
 
   /** Opens a connection to an IP address. */
@@ -62,13 +67,27 @@ export class TlsIdentity {
     const abort = () => socket.destroy();
     signal.addEventListener("abort", abort, { once: true });
     return new Promise<ByteStream>((resolve, reject) => {
-      socket.once("secureConnect", () => {
-        this.proven.add(socket);
-        resolve(new NetStream(socket, proofOf(socket), traffic));
-      });
+      socket.once("secureConnect", () => resolve(new NetStream(socket, this.prove(socket), traffic)));
       socket.on("error", (error) => reject(plainErrorOf(error)));
       socket.once("close", () => reject(new Error(REASONS.ECONNRESET)));
     }).finally(() => signal.removeEventListener("abort", abort));
+  }
+
+  /** What the other side has proved in its handshake. From now on the connection ends when that proof does. */
+  prove(socket: TLSSocket): Proof {
+    const refused = (problem: string) => ({ name: undefined, problem });
+    const { raw, subjectaltname, valid_from: from, valid_to: to } = socket.getPeerCertificate() ?? {};
+    if (to === undefined) return refused("it shows no certificate");
+    if (socket.isSessionReused()) {
+      return refused("it resumes a TLS session, and its certificate counts only in a full handshake");
+    }
+    const name = nameInCertificate(subjectaltname);
+    const isInTime = Date.parse(from) <= Date.now() && Date.now() <= Date.parse(to);
+    const certificate = socket.authorized && isInTime ? genuine(raw, this.#authorities) : undefined;
+    if (certificate === undefined) return refused(problemOf(name, from, to));
+    if (name === undefined) return refused("its certificate names neither a node nor a client");
+    this.proven.add(socket, certificate);
+    return { name, problem: "" };
   }
 
   /** A server for handshakes on sockets that somebody else accepts. */
@@ -101,20 +120,14 @@ function contextOf({ ca, cert, key }: Credentials): SecureContext {
   return createSecureContext({ ...VERSION, ca, cert, key });
 }
 
-/** What the other side has proved. */
-export function proofOf(socket: TLSSocket): Proof {
-  const { subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
-  if (valid_to === undefined) return { name: undefined, problem: "it shows no certificate" };
-  if (socket.isSessionReused()) {
-    return {
-      name: undefined,
-      problem: "it resumes a TLS session, and its certificate counts only in a full handshake",
-    };
+/** The certificate, if it can be read and these authorities have signed it. */
+function genuine(raw: Uint8Array, authorities: readonly X509Certificate[]): X509Certificate | undefined {
+  try {
+    const certificate = new Certificate(raw);
+    return isIssuedBy(certificate, authorities) ? certificate : undefined;
+  } catch {
+    return undefined;
   }
-  const name = nameInCertificate(subjectaltname);
-  if (socket.authorized && name !== undefined) return { name, problem: "" };
-  if (socket.authorized) return { name, problem: "its certificate names neither a node nor a client" };
-  return { name: undefined, problem: problemOf(name, valid_from, valid_to) };
 }
 
 /** Why a certificate does not count. What it says of itself only helps to find the mistake. */

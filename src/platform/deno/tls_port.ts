@@ -12,7 +12,7 @@ import type { AcceptFailure, ByteStream, Proof } from "../../node/platform.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "./listen.ts";
 import { NetStream } from "./net_stream.ts";
-import { proofOf, type TlsIdentity } from "./tls.ts";
+import type { TlsIdentity } from "./tls.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { createServer } = await import("node:net");
@@ -133,12 +133,7 @@ export class TlsPort implements CountingPort {
     const { credentials } = this.#identity;
     if (this.#handshakes !== undefined && this.#madeOf === credentials) return this.#handshakes;
     const server = this.#identity.makeServer();
-    server.on("secureConnection", (socket: TLSSocket) => {
-      this.#identity.proven.add(socket);
-      this.#hand(socket, proofOf(socket));
-      // The authorities may have changed during the handshake.
-      if (this.#identity.credentials.ca !== credentials.ca) socket.destroy();
-    });
+    server.on("secureConnection", (socket: TLSSocket) => this.#hand(socket, this.#identity.prove(socket)));
     server.on("tlsClientError", ({ message }: Error, socket: TLSSocket) => {
       this.#failed({ message: `the TLS handshake failed: ${message}`, isShortage: false });
       socket.destroy();

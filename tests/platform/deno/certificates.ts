@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { X509Certificate } from "node:crypto";
 import type { CertifiedName } from "../../../packraft/mod.ts";
 import { issue, type KeyPair, makeAuthority } from "../../../src/cli/authority.ts";
 import type { Credentials } from "../../../src/platform/deno/credentials.ts";
@@ -25,6 +26,13 @@ export function certified(
   { authority = HOME, fromDay = 0 }: Wish = {},
 ): Promise<KeyPair> {
   return issue(authority, name, ["localhost"], { nowMs: Date.now() + fromDay * DAY_MS, days: 2 });
+}
+
+/** A stranger's own work: it names the authority as its issuer, and claims to be of X.509 version 1. */
+export async function forged(name: CertifiedName): Promise<KeyPair> {
+  const { cert, key } = await certified(name, { authority: { cert: HOME.cert, key: FOREIGN.key } });
+  const der = new Uint8Array(new X509Certificate(cert).raw).toHex().replace("a003020102", "a003020100");
+  return { cert: new X509Certificate(Uint8Array.fromHex(der)).toString(), key };
 }
 
 export function credentials(pair: KeyPair, ca = HOME.cert): Credentials {

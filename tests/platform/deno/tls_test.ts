@@ -1,5 +1,7 @@
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CertifiedName } from "../../../packraft/mod.ts";
+import { linesOf } from "../../../src/cli/lines.ts";
+import { tlsPlatform } from "../../../src/client/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { LuidSource } from "../../../src/node/luids.ts";
 import { memorySharesOf } from "../../../src/node/memory_shares.ts";
@@ -12,7 +14,16 @@ import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
 import { openForTls } from "../../../src/platform/deno/tls_port.ts";
 import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
-import { certified, CLUSTER, credentials, FOREIGN, HOME, identityOf, type Wish } from "./certificates.ts";
+import {
+  certified,
+  CLUSTER,
+  credentials,
+  FOREIGN,
+  forged,
+  HOME,
+  identityOf,
+  type Wish,
+} from "./certificates.ts";
 import { run } from "../../gateways/kv_clients.ts";
 import { processProblem, testOnProcesses } from "../../chaos/registration.ts";
 import { voteRequestFrame } from "../../packraft/peer_packets.ts";
@@ -242,6 +253,9 @@ testOnLoopback(
   },
 );
 
+const nodeProblem = processProblem ??
+  await run("node", ["--version"]).then(() => undefined, () => "there is no node here");
+
 /** Connects twice, the second time with the ticket of the first, and prints whether that worked. Deno cannot do it. */
 const RESUMING = `
   const { PORT: port, CERT: cert, KEY: key } = process.env;
@@ -271,5 +285,38 @@ testOnProcesses(
     assertEquals(names, [undefined, undefined]);
     await told((done) => port.close(done));
   },
-  processProblem ?? await run("node", ["--version"]).then(() => undefined, () => "there is no node here"),
+  nodeProblem,
 );
+
+/** Serves TLS with a certificate that Deno would not serve with, prints its port, and ends with its input. */
+const POSING = `
+  const { CERT: cert, KEY: key } = process.env;
+  const server = require("node:tls").createServer({ cert, key }, (socket) => socket.on("error", () => {}));
+  server.listen(0, "${HOST}", () => console.log(server.address().port));
+  process.stdin.on("end", () => process.exit()).resume();
+`;
+
+testOnProcesses("neither a node nor a client believes a forged certificate of an old version", async () => {
+  const { cert, key } = await forged(nodeNamed(3));
+  const options: Deno.CommandOptions = {
+    args: ["-e", POSING],
+    env: { CERT: cert, KEY: key },
+    stdin: "piped",
+    stdout: "piped",
+  };
+  await using impostor = new Deno.Command("node", options).spawn();
+  const lines = linesOf(impostor.stdout);
+  try {
+    const port = Number((await lines.next()).value);
+    const { signal } = new AbortController();
+    const node = await identityOf(nodeNamed(1));
+    const stream = await node.connect(HOST, port, signal, { receivedBytes: 0, sentBytes: 0 });
+    stream.close();
+    assertEquals(stream.proof?.name, undefined);
+    const connecting = tlsPlatform({ ca: HOME.cert }).connect({ host: HOST, port }, signal);
+    await assertRejects(() => connecting, Error, "certificate");
+  } finally {
+    await impostor.stdin.close();
+    await lines.return();
+  }
+}, nodeProblem);
