@@ -1,7 +1,18 @@
 /**
  * Checks that a certificate is from an authority of the cluster, without relying on the runtime's verdict. As a client,
- * Deno 2.9 checks no signature in a chain that has a certificate of X.509 version 1 or 2. Whoever knows the name of the
- * authority could then pose as a node, and get tokens and the log.
+ * Deno 2.9 forgives what it cannot read, and then leaves out a check:
+ *
+ * - In a chain with a certificate of X.509 version 1 or 2, it checks no signature. Whoever knows the name of the
+ *   authority could pose as a node.
+ * - For such a certificate, or one that is badly encoded, it does not check that the server has the key. Whoever has
+ *   seen a node's certificate could add a byte to it, and pose as that node.
+ *
+ * So a certificate counts only in the form that its authority gave it. In DER, with a tag and a length for each part:
+ *
+ * ```text
+ * SEQUENCE { SEQUENCE { [0] version, INTEGER serial, SEQUENCE algorithm, ... }, SEQUENCE algorithm, BIT STRING }
+ *            what is signed                                                     the same again      the signature
+ * ```
  *
  * There are no authorities in between: one that signs certificates has to be trusted itself.
  *
@@ -9,8 +20,10 @@
  */
 
 const PEM = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g;
-/** In DER: the first field of what is signed, if the version is 3. */
-const VERSION_3 = [0xa0, 0x03, 0x02, 0x01, 0x02];
+const TAG = { sequence: 0x30, version: 0xa0, integer: 0x02, bitString: 0x03 } as const;
+/** The content of the version, if that is 3. */
+const VERSION_3 = Uint8Array.of(TAG.integer, 1, 2);
+/** A first byte of a length from this on says how many bytes follow. */
 const LONG_LENGTH = 0x80;
 
 /** What is needed of an `X509Certificate` of `node:crypto`. */
@@ -28,15 +41,12 @@ export function pemsIn(text: string): string[] {
   return text.match(PEM) ?? [];
 }
 
-/**
- * Whether one of the authorities has signed the certificate, and it is of version 3. With an older one, Deno does not
- * check that the other side has its key. Never throws: the certificate may be a stranger's.
- */
+/** Whether one of the authorities has made this very certificate. Never throws: it may be a stranger's. */
 export function isIssuedBy<Key>(
   certificate: ParsedCertificate<Key>,
   authorities: readonly ParsedCertificate<Key>[],
 ): boolean {
-  return isVersion3(certificate.raw) && authorities.some((authority) => {
+  return isWellFormed(certificate.raw) && authorities.some((authority) => {
     try {
       return certificate.verify(authority.publicKey);
     } catch {
@@ -45,9 +55,31 @@ export function isIssuedBy<Key>(
   });
 }
 
-/** A certificate is a sequence, and so is its first part, which is what is signed. */
-function isVersion3(der: Uint8Array): boolean {
-  const contentOf = (at: number) => at + 2 + Math.max(0, (der[at + 1] ?? 0) - LONG_LENGTH);
-  const first = contentOf(contentOf(0));
-  return VERSION_3.every((byte, at) => der[first + at] === byte);
+/** Whether it is of version 3, and nothing but the signature itself could be another without breaking that. */
+function isWellFormed(der: Uint8Array): boolean {
+  const [whole, after] = partsOf(der, TAG.sequence);
+  const [signed, algorithm, signature, rest] = partsOf(whole, TAG.sequence, TAG.sequence, TAG.bitString);
+  const [version, , signedAlgorithm] = partsOf(signed, TAG.version, TAG.integer, TAG.sequence);
+  return after?.length === 0 && rest?.length === 0 && signature?.[0] === 0 && // no unused bits
+    isSame(version, VERSION_3) && isSame(algorithm, signedAlgorithm);
+}
+
+/** The contents of the first parts, and then what follows them. Nothing, unless tags and lengths are as DER has them. */
+function partsOf(bytes: Uint8Array | undefined, ...tags: readonly number[]): (Uint8Array | undefined)[] {
+  const parts = [];
+  for (const tag of tags) {
+    const [found, first = 0, high = 0, low = 0] = bytes?.subarray(0, 4) ?? [];
+    const lengthBytes = Math.max(0, first - LONG_LENGTH);
+    const length = [first, high, 256 * high + low][lengthBytes] ?? Infinity;
+    const isShortest = lengthBytes === (length < LONG_LENGTH ? 0 : length < 256 ? 1 : 2);
+    const end = 2 + lengthBytes + length;
+    if (bytes === undefined || found !== tag || !isShortest || end > bytes.length) return [];
+    parts.push(bytes.subarray(end - length, end));
+    bytes = bytes.subarray(end);
+  }
+  return [...parts, bytes];
+}
+
+function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  return a !== undefined && a.length === b?.length && a.every((byte, at) => byte === b[at]);
 }

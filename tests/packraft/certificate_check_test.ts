@@ -31,3 +31,26 @@ Deno.test("nor does one of an old version count, or one whose signature cannot b
     [true, false, false],
   );
 });
+
+Deno.test("nor does one in which anything around the signed part was changed, though its signature holds", async () => {
+  const der = new Uint8Array(new X509Certificate((await certified(NAME)).cert).raw);
+  const counts = (raw: Uint8Array) => {
+    const certificate = { raw, publicKey: 0, verify: () => true };
+    return isIssuedBy(certificate, [certificate]);
+  };
+  const longer = Uint8Array.of(0x30, 0x83, 0, ...der.subarray(2));
+  assertEquals([der, Uint8Array.of(...der, 0), der.subarray(0, -1), longer].map(counts), [
+    true,
+    false,
+    false,
+    false,
+  ]);
+  // Two headers of 4 bytes; behind the signed part, the algorithm and the head of the signature.
+  const signedEnd = 8 + new DataView(der.buffer).getUint16(6);
+  const open = [...Array(8).keys(), ...Array.from({ length: 12 + 3 }, (_, at) => signedEnd + at)];
+  for (const at of open) {
+    for (let bit = 0; bit < 8; bit++) {
+      assertEquals(counts(der.with(at, (der[at] ?? 0) ^ 1 << bit)), false, `byte ${at}, bit ${bit}`);
+    }
+  }
+});

@@ -3,7 +3,7 @@
  *
  * Certificates that do not count are not refused here: the node gets a connection whose proof says what is wrong. So it
  * can say so to the other side, and in its own log. Deno checks in either case that the other side has the key of the
- * certificate that it shows. Its word that a certificate counts is not enough (`packraft/certificate_check.ts`).
+ * certificate that it shows, if it can read that. So its word is not enough (`packraft/certificate_check.ts`).
  *
  * A resumed session proves nothing. Deno hands out a ticket after every handshake, also after one with a certificate
  * that does not count, and calls every resumed session authorized. So anybody could come back as any node. Deno has no
