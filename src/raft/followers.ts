@@ -40,13 +40,17 @@ export function beginAnew(state: ServerState, leader: Leader, node: NodeId): voi
 export function maybeNoteMoves(state: ServerState, leader: Leader, before: Configuration): void {
   if (state.committedConfiguration === before) return;
   for (const member of state.committedConfiguration.members) {
-    const [was, progress] = [memberOf(before, member.id), leader.progress.get(member.id)];
-    if (was === undefined || progress === undefined || state.options.addresses.isSame(was, member)) continue;
-    progress.movedRound = ++leader.reads.round; // the next heartbeat begins the round
+    const was = memberOf(before, member.id);
+    if (was === undefined || state.options.addresses.isSame(was, member)) continue;
+    const round = ++leader.reads.round; // the next heartbeat begins the round
+    for (const [node, progress] of leader.progress) {
+      // If the leader itself has moved, the answers of all go elsewhere.
+      if (node === member.id || state.id === member.id) progress.movedRound = round;
+    }
   }
 }
 
-/** Whether a member counts as heard only because of what it answered at its old address. */
+/** Whether a member counts as heard only because of what it answered before a move. */
 export function isHeardOnlyBeforeMove(state: ServerState, leader: Leader, node: NodeId): boolean {
   const progress = leader.progress.get(node);
   return progress !== undefined && progress.readRound < progress.movedRound && isHeard(state, leader, node);

@@ -111,7 +111,7 @@ export function whyNotYet(state: ServerState, leader: Leader): Obstacle | undefi
 function whyUnsure(state: ServerState, leader: Leader): Obstacle | undefined {
   const moved = state.voters.find((voter) => isHeardOnlyBeforeMove(state, leader, voter));
   if (moved === undefined) return undefined;
-  return { code: "changeUnderWay", detail: `node ${moved} has not answered at its new address yet` };
+  return { code: "changeUnderWay", detail: `node ${moved} has not answered since the last move` };
 }
 
 /**

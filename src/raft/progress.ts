@@ -46,7 +46,7 @@ export interface Progress {
    * with an empty disk since.
    */
   readonly sinceRound: number;
-  /** The first round whose requests go to the address that the follower has now; 0 if it has not moved. */
+  /** The first round since the follower or the leader has another address; 0 if neither has moved. */
   movedRound: number;
   /**
    * Set when the follower has said that its log ends before what it has acknowledged. `round` began when `matchIndex`

@@ -156,6 +156,21 @@ export const DEPARTURE_SCENARIOS = [
     c.members.move(2);
   }),
 
+  scenario("leader-moved-wrongly", {
+    nodes: 3,
+    says: "a leader that was moved counts nobody as answering before an answer has come to its new address",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    const wrong = c.members.begin({ kind: "move", id: 1, address: addressAt(1_001) }, { at: 1 });
+    c.until("node 1 is moved to where it is not", () => wrong.answer !== undefined);
+    c.members.begin({ kind: "deregister", id: 2 }, { at: 1 });
+    c.until("another node leads", () => c.leader > 1);
+    c.put("x", "1", { at: c.leader });
+    c.members.move(1);
+  }),
+
   scenario("founder-starts-anew", {
     nodes: 1,
     says:
