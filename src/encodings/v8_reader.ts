@@ -15,9 +15,15 @@ import {
 } from "./v8_tags.ts";
 import { viewClass } from "./view_class.ts";
 
-/** Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object. */
-export function decodeV8(bytes: Uint8Array): unknown {
-  return new V8Reader(bytes).value();
+/**
+ * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object. `makeRegExp`
+ * makes what stands for a regular expression; by default it is compiled.
+ */
+export function decodeV8(
+  bytes: Uint8Array,
+  { makeRegExp = RegExp }: { readonly makeRegExp?: (source: string, flags: string) => object } = {},
+): unknown {
+  return new V8Reader(bytes, makeRegExp).value();
 }
 
 const ERROR_CLASSES = globalThis as unknown as Readonly<Record<string, ErrorConstructor>>;
@@ -28,8 +34,10 @@ class V8Reader {
   readonly #input: V8Input;
   /** The objects in the order in which they began. References name their positions. */
   readonly #objects: object[] = [];
+  readonly #makeRegExp: (source: string, flags: string) => object;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, makeRegExp: (source: string, flags: string) => object) {
+    this.#makeRegExp = makeRegExp;
     this.#input = new V8Input(bytes);
   }
 
@@ -158,11 +166,11 @@ class V8Reader {
     return array;
   }
 
-  #regExp(): RegExp {
+  #regExp(): object {
     const source = this.#text();
     const bits = this.#input.varint();
     const flags = REG_EXP_FLAGS.filter((_, i) => Math.floor(bits / 2 ** i) % 2 === 1).join("");
-    return this.#begun(new RegExp(source, flags));
+    return this.#begun(this.#makeRegExp(source, flags));
   }
 
   /** Reads the items of a map or set up to its end. */

@@ -21,10 +21,23 @@ export interface TextLimits {
   readonly depth: number;
 }
 
+/** Stands for a regular expression. To compile one of 5 KB can take seconds, and 400 MB. */
+class RegExpText {
+  readonly text: string;
+
+  constructor(source: string, flags: string) {
+    this.text = `/${source}/${flags}`;
+  }
+
+  [Symbol.for("Deno.customInspect")](): string {
+    return this.text;
+  }
+}
+
 /** The data; undefined if the bytes cannot be read here. */
 export function readableData(value: Uint8Array): { readonly data: unknown } | undefined {
   try {
-    return { data: decodeV8(value) };
+    return { data: decodeV8(value, { makeRegExp: (source, flags) => new RegExpText(source, flags) }) };
   } catch {
     return undefined; // also where the data is nested more deeply than the stack allows
   }
@@ -61,10 +74,11 @@ function isTextWithin(limits: TextLimits, data: unknown): boolean {
 /** About how long the text of a part is, without the parts in it. */
 function charactersOf(part: unknown, { partCharacters }: TextLimits): number {
   // Decimal digits are slow to make, and none is left out.
-  if (typeof part === "bigint") return 4 * part.toString(16).length;
-  if (typeof part === "string" || part instanceof String) return Math.min(part.length, partCharacters);
-  if (part instanceof Error) return part.stack?.length ?? 0;
-  if (part instanceof RegExp) return part.source.length;
+  if (typeof part === "bigint" || part instanceof BigInt) return 4 * part.toString(16).length;
+  if (typeof part === "string") return Math.min(part.length, partCharacters);
+  if (part instanceof String) return part.length; // Deno goes through all its indexes
+  if (part instanceof Error) return part.message.length + (part.stack?.length ?? 0);
+  if (part instanceof RegExpText) return part.text.length;
   if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) {
     return Math.min(part.byteLength, partCharacters);
   }

@@ -89,6 +89,11 @@ Deno.test("a value that names its parts again and again is not written out", () 
   const hundredOf = (part: unknown) => Array.from({ length: 100 }, () => part);
   assertMatch(shown(hundredOf(hundredOf(hundredOf(1)))), /too many repeated parts/);
   assertMatch(shown(hundredOf([2n ** 60_000n])), /too many repeated parts/);
+  assertMatch(shown(hundredOf([Object(2n ** 60_000n)])), /too many repeated parts/);
+  assertMatch(shown(hundredOf(new String("a".repeat(60_000)))), /too many repeated parts/);
+  const error = Object.assign(new Error("a".repeat(4_000)), { stack: "" });
+  assertMatch(shown(hundredOf(error)), /too many repeated parts/);
+  assertEquals(shown([/a+/gi]), "[ /a+/gi ]");
   const shared = { role: "x" };
   assertMatch(
     shown(Array.from({ length: 500 }, (_, id) => ({ id, shared }))),
