@@ -430,11 +430,12 @@ export class Checker {
 
   #checkReplaced(node: NodeId, replaced: Entry): void {
     const committed = this.#committed[replaced.index - 1];
-    if (committed !== undefined && committed.term === replaced.term) {
-      throw new Violation(
-        "committed-immutable",
-        `node ${node} removed or replaced entry ${replaced.index} of term ${replaced.term}, which was committed in term ${committed.inTerm}`,
-      );
-    }
+    if (committed?.term !== replaced.term) return;
+    // A node that has not reached that term is not of the majority, and may still obey an earlier leader.
+    if (this.#recordOf(node).hardState.currentTerm < committed.inTerm) return;
+    throw new Violation(
+      "committed-immutable",
+      `node ${node} removed or replaced entry ${replaced.index} of term ${replaced.term}, which was committed in term ${committed.inTerm}`,
+    );
   }
 }

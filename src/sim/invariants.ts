@@ -41,7 +41,7 @@ export const INVARIANTS = {
   },
   "committed-immutable": {
     source: "Raft §5.3",
-    says: "a committed entry is never removed or replaced anywhere",
+    says: "a committed entry is never removed or replaced on a node that has reached the term of its commit",
   },
   "monotonic-state": {
     source: "Raft §5.1, Figure 2",

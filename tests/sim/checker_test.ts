@@ -382,6 +382,22 @@ breaks("committed-immutable", "a crash brings another entry in the place of a co
   checker.onStart(2, recovered({ currentTerm: 2, votedFor: 0 }, logOf(2)), 0);
 });
 
+/** Entry 1 of term 1 is committed in term 3, without node 3. That node has it too, and loses it in `term`. */
+function replaceOutsideTheMajority(checker: Checker, term: number): void {
+  store(checker, [3], 1, logOf(1));
+  store(checker, [1, 2], 3, logOf(1, 3));
+  checker.afterStep(1, viewOf(1, "leader", 3, logOf(1, 3), { commitIndex: 2 }));
+  store(checker, [3], term, logOf(2));
+}
+
+allows("a node that has not reached the term of a commit obeys an earlier leader", (checker) => {
+  replaceOutsideTheMajority(checker, 2);
+});
+
+breaks("committed-immutable", "it does so in the term of the commit", (checker) => {
+  replaceOutsideTheMajority(checker, 3);
+});
+
 allows("an entry that was not committed is replaced, and the same one is written again", (checker) => {
   store(checker, [1, 2], 1, logOf(1, 1));
   checker.afterStep(1, viewOf(1, "leader", 1, logOf(1, 1), { commitIndex: 1 }));

@@ -27,6 +27,42 @@ export const REPLICATION_SCENARIOS = [
     c.expectSame("the log of node 1", c.terms(1).slice(0, 10), [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
   }),
 
+  scenario("spare-copy-replaced", {
+    nodes: 5,
+    says:
+      "a deposed leader may replace a committed entry on a node outside the majority, and nothing is lost",
+    source: "Raft §5.4.3; seed 1500017264",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    c.partition([1, 2], [3, 4, 5]);
+    c.beginPut("x", "kept", { at: 1 });
+    c.advance(10);
+    c.crash(1);
+    const before = c.terms(2);
+    // Node 5 leads, and has another entry at that place. Its message to node 2 is held up; the others are lost.
+    const late = c.hold((message, from, to) => from === 5 && to === 2 && hasEntries(message));
+    const lost = c.drop((message, from, to) => from === 5 && to !== 2 && hasEntries(message));
+    const unheard = c.drop((_message, from, to) => from === 2 || (to === 2 && from !== 5));
+    c.heal();
+    c.elect(5);
+    c.advance(20);
+    c.crash(5);
+    lost.end();
+    // Node 1 leads again, and commits its entry with nodes 3 and 4. Node 2 hears nothing of that.
+    c.restart(1);
+    c.elect(1);
+    c.put("y", "1", { at: 1 });
+    late.release();
+    c.advance(20);
+    c.expect("node 2 has replaced the entry", c.terms(2).at(-1) !== before.at(-1), c.terms(2));
+    unheard.end();
+    c.restart(5);
+    c.settle();
+    c.expectSame("the log of node 2", c.terms(2), c.terms(1));
+    c.expectSame("x", c.get("x"), "kept");
+  }),
+
   scenario("figure-8", {
     nodes: 5,
     says: "an entry of an old term is never committed by counting",
