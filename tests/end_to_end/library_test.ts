@@ -95,7 +95,7 @@ testOnProcesses("npm packs modules, their declarations, README and licence, and 
   for (const path of [...modules, ...declarations]) {
     const text = await Deno.readTextFile(`${folder}/package/${path}`);
     const foreign = [...text.matchAll(/(?:from |import\s*\(?\s*)"([^"]*)"/g)].map(([, target = ""]) => target)
-      .filter((target) => !/^\.[^"]*\.js$|^node:(net|tls|zlib)$|^@drafty\//.test(target));
+      .filter((target) => !/^\.[^"]*\.js$|^node:(crypto|net|tls|zlib)$|^@drafty\//.test(target));
     assertEquals(foreign, [], path);
   }
   await Deno.writeTextFile(
