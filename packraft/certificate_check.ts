@@ -18,6 +18,7 @@
  *
  * @module
  */
+import { compareBytes } from "./byte_order.ts";
 
 const PEM = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g;
 const TAG = { sequence: 0x30, version: 0xa0, integer: 0x02, bitString: 0x03 } as const;
@@ -41,6 +42,25 @@ export function pemsIn(text: string): string[] {
   return text.match(PEM) ?? [];
 }
 
+/**
+ * The certificate that the other side of a connection has shown, if an authority in `ca` has made it. Its dates are
+ * the caller's to check.
+ *
+ * @param read makes an `X509Certificate` of DER or PEM, and may throw
+ */
+export function genuineCertificate<Certificate extends ParsedCertificate<unknown>>(
+  read: (from: Uint8Array | string) => Certificate,
+  der: Uint8Array,
+  ca: string,
+): Certificate | undefined {
+  try {
+    const certificate = read(der);
+    return isIssuedBy(certificate, pemsIn(ca).map(read)) ? certificate : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Whether one of the authorities has made this very certificate. Never throws: it may be a stranger's. */
 export function isIssuedBy<Key>(
   certificate: ParsedCertificate<Key>,
@@ -60,8 +80,9 @@ function isWellFormed(der: Uint8Array): boolean {
   const [whole, after] = partsOf(der, TAG.sequence);
   const [signed, algorithm, signature, rest] = partsOf(whole, TAG.sequence, TAG.sequence, TAG.bitString);
   const [version, , signedAlgorithm] = partsOf(signed, TAG.version, TAG.integer, TAG.sequence);
+  if (version === undefined || algorithm === undefined || signedAlgorithm === undefined) return false;
   return after?.length === 0 && rest?.length === 0 && signature?.[0] === 0 && // no unused bits
-    isSame(version, VERSION_3) && isSame(algorithm, signedAlgorithm);
+    compareBytes(version, VERSION_3) === 0 && compareBytes(algorithm, signedAlgorithm) === 0;
 }
 
 /** The contents of the first parts, and then what follows them. Nothing, unless tags and lengths are as DER has them. */
@@ -78,8 +99,4 @@ function partsOf(bytes: Uint8Array | undefined, ...tags: readonly number[]): (Ui
     bytes = bytes.subarray(end);
   }
   return [...parts, bytes];
-}
-
-function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  return a !== undefined && a.length === b?.length && a.every((byte, at) => byte === b[at]);
 }

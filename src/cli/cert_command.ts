@@ -154,8 +154,9 @@ async function certify(
   const { cert, key } = files.pathsOf(name);
   const authority = files.newestAuthority();
   await requireUsableKey(files.keyPathOf(authority.cert), authority.key, "put a copy of it in its place");
-  const hasKey = files.keyOf(name) !== undefined;
-  const oldKey = keepsKey(files, name, authority.cert) ? files.keyOf(name) : undefined;
+  const foundKey = files.keyOf(name);
+  const hasKey = foundKey !== undefined;
+  const oldKey = keepsKey(files, name, authority.cert) ? foundKey : undefined;
   if (oldKey !== undefined) await requireUsableKey(key, oldKey, "move it away, and a new one is made");
   const pair = await issue(authority, owner, hosts, validity, oldKey);
   if (hasKey && oldKey === undefined) files.setKeyAside(name);

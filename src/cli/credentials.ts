@@ -35,7 +35,7 @@ export function hasToken({ values }: Pick<Arguments, "values">): boolean {
     (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;
 }
 
-/** How every token of `drafty token add` begins. */
+/** How every token begins. Programs that look for secrets where none should be can find this. */
 export const TOKEN_START = "drafty_";
 
 /** Refuses a token in the place of a name or a path: an error that repeated the word would print the secret. */

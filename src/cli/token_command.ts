@@ -23,7 +23,6 @@ import { jsonOfKey, keyText } from "./typed_keys.ts";
 
 /** Nobody can guess this many bytes, so the hash needs no salt and no slow function. */
 const TOKEN_BYTES = 32;
-/** Programs that look for secrets where none should be can find this. */
 const DEFAULT_FILE = "tokens.toml";
 
 export async function runToken(given: Arguments, io: CliIo): Promise<number> {

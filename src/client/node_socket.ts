@@ -4,7 +4,7 @@
  * @module
  */
 import type { Socket } from "node:net";
-import { isIssuedBy, pemsIn } from "../../packraft/mod.ts";
+import { genuineCertificate } from "../../packraft/mod.ts";
 import { PermissionError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
 
@@ -71,14 +71,6 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
   const { connect } = await import("node:tls");
   const { X509Certificate } = await import("node:crypto");
   const { ca, cert, key } = check.options;
-  // The runtime has checked the certificate already, but Deno lets forged ones through (`isIssuedBy`).
-  const isGenuine = (raw: Uint8Array) => {
-    try {
-      return isIssuedBy(new X509Certificate(raw), pemsIn(ca).map((pem) => new X509Certificate(pem)));
-    } catch {
-      return false;
-    }
-  };
   const socket = connect({
     host,
     port,
@@ -87,8 +79,10 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     key,
     minVersion: "TLSv1.3",
     checkServerIdentity(_host, { raw, subjectaltname, valid_from, valid_to }) {
+      // The runtime has checked the certificate already, but Deno lets forged ones through.
+      const genuine = genuineCertificate((from) => new X509Certificate(from), raw, ca);
       const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
-      const problem = isInTime && isGenuine(raw) ? check.problemOf(subjectaltname) : NOT_VALID;
+      const problem = genuine !== undefined && isInTime ? check.problemOf(subjectaltname) : NOT_VALID;
       return problem === undefined ? undefined : new Error(problem);
     },
   });

@@ -60,6 +60,9 @@ Deno.test("a value that cannot be read, or whose text has no end, is shown by it
   ]);
   const tags = ["a"];
   assertEquals(shown(encodeV8([tags, tags])), ['[["a"],["a"]]', [["a"], ["a"]]]);
+  const around: unknown[] = [tags];
+  around.push(around);
+  assertEquals(shown(encodeV8(around))[0], '<ref *1> [ [ "a" ], [Circular *1] ]');
   const circle: unknown[] = [];
   circle.push(circle, circle);
   assertEquals(shown(encodeV8(circle))[0], "<ref *1> [ [Circular *1], [Circular *1] ]");

@@ -103,7 +103,7 @@ processTest("an import names the line that it cannot take, and what it has impor
   const wrongLines = {
     '{"key":"p","value":"gr\xffen"}': " has bytes that are no UTF-8",
     '{"export":null}': ": export does not say how many pairs follow",
-    '{"key":"","value":"v"}': ": ",
+    '{"key":"","value":"v"}': ": key has 0 B",
     '{"key":"p","value":"v","ttl_ms":5,"expires_at":"2100-01-01"}': " has expires_at and ttl_ms",
   };
   for (const [wrong, words] of Object.entries(wrongLines)) {

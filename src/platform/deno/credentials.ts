@@ -64,8 +64,8 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
   }
   if (!isIssuedBy(own, authorities)) {
     throw new CredentialsError(
-      `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add its authority, also an intermediate one ` +
-        `(it has to sign with P-256, P-384, Ed25519, or RSA without PSS)`,
+      `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add ` +
+        "its authority, also an intermediate one (it has to sign with P-256, P-384, Ed25519, or RSA without PSS)",
     );
   }
   return { ca, cert, key, endsMs: Date.parse(own.validTo) };

@@ -6,15 +6,14 @@
  * certificate that it shows, if it can read that. So its word is not enough (`packraft/certificate_check.ts`).
  *
  * A resumed session proves nothing. Deno hands out a ticket after every handshake, also after one with a certificate
- * that does not count, and calls every resumed session authorized. So anybody could come back as any node. Deno has no
- * way to hand out no tickets.
+ * that does not count, and calls every resumed session authorized. So anybody could come back as any node. The tickets
+ * cannot be switched off.
  *
  * @module
  */
-import type { X509Certificate } from "node:crypto";
 import type { SecureContext, TLSSocket } from "node:tls";
 import type { Server } from "node:net";
-import { type CertifiedName, isIssuedBy, nameInCertificate } from "../../../packraft/mod.ts";
+import { type CertifiedName, genuineCertificate, nameInCertificate } from "../../../packraft/mod.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
 import { certificatesIn, type Credentials } from "./credentials.ts";
@@ -32,12 +31,10 @@ export class TlsIdentity {
   readonly proven = new ProvenConnections();
   #credentials: Credentials;
   #context: SecureContext;
-  #authorities: readonly X509Certificate[];
 
   constructor(credentials: Credentials) {
     this.#credentials = credentials;
     this.#context = contextOf(credentials);
-    this.#authorities = certificatesIn(credentials.ca, "tls.ca");
   }
 
   get credentials(): Credentials {
@@ -47,9 +44,8 @@ export class TlsIdentity {
   /** New connections use these from now on. Open ones end if their other side is trusted no more. */
   renew(credentials: Credentials): void {
     this.#context = contextOf(credentials);
-    this.#authorities = certificatesIn(credentials.ca, "tls.ca");
     this.#credentials = credentials;
-    this.proven.closeUntrusted(this.#authorities);
+    this.proven.closeUntrusted(certificatesIn(credentials.ca, "tls.ca"));
   }
 
   /** Opens a connection to an IP address. */
@@ -83,7 +79,9 @@ export class TlsIdentity {
     }
     const name = nameInCertificate(subjectaltname);
     const isInTime = Date.parse(from) <= Date.now() && Date.now() <= Date.parse(to);
-    const certificate = socket.authorized && isInTime ? genuine(raw, this.#authorities) : undefined;
+    const certificate = socket.authorized && isInTime
+      ? genuineCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca)
+      : undefined;
     if (certificate === undefined) return refused(problemOf(name, from, to));
     if (name === undefined) return refused("its certificate names neither a node nor a client");
     this.proven.add(socket, certificate);
@@ -118,16 +116,6 @@ function plainErrorOf(error: Error): Error {
 
 function contextOf({ ca, cert, key }: Credentials): SecureContext {
   return createSecureContext({ ...VERSION, ca, cert, key });
-}
-
-/** The certificate, if it can be read and these authorities have signed it. */
-function genuine(raw: Uint8Array, authorities: readonly X509Certificate[]): X509Certificate | undefined {
-  try {
-    const certificate = new Certificate(raw);
-    return isIssuedBy(certificate, authorities) ? certificate : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Why a certificate does not count. What it says of itself only helps to find the mistake. */

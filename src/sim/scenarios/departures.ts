@@ -1,9 +1,9 @@
 /**
- * Scenarios of members that have missed their removal, or a change that never came about.
+ * Scenarios of members that have missed their removal, or are wrongly told of one.
  *
  * @module
  */
-import { addressAt, beginningOf } from "../beginnings.ts";
+import { beginningOf } from "../beginnings.ts";
 import { scenario } from "../scenario.ts";
 import { hasEntries } from "./filters.ts";
 
@@ -95,101 +95,5 @@ export const DEPARTURE_SCENARIOS = [
     entries.end();
     c.heal();
     c.members.untilVoters(1, [1, 2, 3, 4]);
-  }),
-
-  scenario("move-that-was-lost", {
-    nodes: 3,
-    says: "a node whose log moves another in vain still answers that one where it is",
-    source: "drafty",
-  }, (c) => {
-    c.elect(1);
-    c.settle();
-    c.advance(2_000); // the disks know what is committed
-    c.isolate(1);
-    c.members.begin({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
-    c.advance(20);
-    c.crash(1);
-    c.heal();
-    c.elect(2);
-    c.put("x", "1", { at: 2 });
-    c.restart(1);
-    c.crash(3);
-    c.put("x", "with nodes 1 and 2");
-    c.restart(3);
-  }),
-
-  scenario("move-without-a-majority", {
-    nodes: 3,
-    says: "a member that the majority needs is not moved: nobody could take a wrong address back",
-    source: "drafty",
-  }, (c) => {
-    c.elect(1);
-    c.settle();
-    c.crash(3);
-    c.advance(2_000);
-    for (const id of [1, 2]) {
-      const wish = c.members.begin({ kind: "move", id, address: addressAt(2_001) }, { at: 1 });
-      c.advance(100);
-      const { answer } = wish;
-      const isRefused = typeof answer === "object" && answer.type === "ErrorResponse" &&
-        answer.reason === "noMajority";
-      c.expect(`the move of node ${id} is refused`, isRefused, answer);
-    }
-    c.put("x", "1", { at: 1 });
-    c.restart(3);
-  }),
-
-  scenario("two-wrong-moves", {
-    nodes: 3,
-    says: "a member that was moved counts as answering only when it has answered at its new address",
-    source: "drafty",
-  }, (c) => {
-    c.elect(1);
-    c.settle();
-    const wrong = c.members.begin({ kind: "move", id: 2, address: addressAt(2_001) }, { at: 1 });
-    c.until("node 2 is moved to where it is not", () => wrong.answer !== undefined);
-    for (let attempt = 0; attempt < 20; attempt++) {
-      c.members.begin({ kind: "move", id: 3, address: addressAt(3_001) }, { at: 1 });
-      c.advance(100);
-    }
-    c.put("x", "1", { at: 1 });
-    c.members.move(2);
-  }),
-
-  scenario("leader-moved-wrongly", {
-    nodes: 3,
-    says: "a leader that was moved counts nobody as answering before an answer has come to its new address",
-    source: "drafty",
-  }, (c) => {
-    c.elect(1);
-    c.settle();
-    const wrong = c.members.begin({ kind: "move", id: 1, address: addressAt(1_001) }, { at: 1 });
-    c.until("node 1 is moved to where it is not", () => wrong.answer !== undefined);
-    c.members.begin({ kind: "deregister", id: 2 }, { at: 1 });
-    c.until("another node leads", () => c.leader > 1);
-    c.put("x", "1", { at: c.leader });
-    c.members.move(1);
-  }),
-
-  scenario("founder-starts-anew", {
-    nodes: 1,
-    says:
-      "the first node of a cluster that has grown founds no second one, though it is told that all is new",
-    source: "drafty",
-    settings: { spares: 2 },
-  }, (c) => {
-    c.elect(1);
-    c.put("x", "old");
-    for (const node of [2, 3]) {
-      c.members.add(node);
-      c.until(`node ${node} votes`, () => c.members.votersOf(1).includes(node));
-    }
-    c.settle();
-    c.directories.leaveFlag(1, "isNewCluster");
-    c.wipe(1);
-    c.advance(2_000);
-    c.members.startWith(1, beginningOf(1));
-    c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
-    c.expectSame("x", c.get("x", { at: 1 }), "old");
   }),
 ];

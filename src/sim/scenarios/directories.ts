@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { beginningOf } from "../beginnings.ts";
 import { scenario } from "../scenario.ts";
 import { hasEntries } from "./filters.ts";
 
@@ -391,5 +392,27 @@ export const DIRECTORY_SCENARIOS = [
     c.restart(1);
     c.until("node 3 has everything again", () => c.hasCaughtUp(3));
     c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("founder-starts-anew", {
+    nodes: 1,
+    says:
+      "the first node of a cluster that has grown founds no second one, though it is told that all is new",
+    source: "drafty",
+    settings: { spares: 2 },
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "old");
+    for (const node of [2, 3]) {
+      c.members.add(node);
+      c.until(`node ${node} votes`, () => c.members.votersOf(1).includes(node));
+    }
+    c.settle();
+    c.directories.leaveFlag(1, "isNewCluster");
+    c.wipe(1);
+    c.advance(2_000);
+    c.members.startWith(1, beginningOf(1));
+    c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
+    c.expectSame("x", c.get("x", { at: 1 }), "old");
   }),
 ];

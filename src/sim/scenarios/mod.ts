@@ -8,6 +8,7 @@ import { DEPARTURE_SCENARIOS } from "./departures.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
 import { MEMBER_SCENARIOS } from "./members.ts";
+import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
 import { NUMBER_SCENARIOS } from "./numbers.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
@@ -40,6 +41,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...NETWORK_SCENARIOS,
   ...MEMBER_SCENARIOS,
   ...DEPARTURE_SCENARIOS,
+  ...MOVE_SCENARIOS,
   ...TRANSFER_SCENARIOS,
   ...STOP_SCENARIOS,
   ...NUMBER_SCENARIOS,
