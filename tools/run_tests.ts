@@ -95,10 +95,11 @@ const STAGES: readonly Stage[] = [
       testJob("the parts", [
         "--parallel",
         "--doc",
-        ...(IS_ALL ? [] : [`--ignore=${LONG_PARTS.join()}`]),
         "packraft",
         "src",
-        ...computingFolders(),
+        // Each file is named: beside several folders, Deno 2.9.6 overlooks `--ignore`, and the long ones ran all the same.
+        ...computingFolders().flatMap((folder) => testsIn(folder))
+          .filter((path) => IS_ALL || !LONG_PARTS.includes(path)),
       ]),
       testJob("the simulator", ["--parallel", ...testsIn("tests/sim", IS_ALL ? [] : LONG_SIMULATIONS)], {
         DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20"),
