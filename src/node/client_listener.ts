@@ -354,7 +354,7 @@ export class ClientListener {
     if (message.type === "HelloRequest") this.#greet(client, message);
     const refusal = client.refusal ?? access.refusalOf(client.identity, message, pairsOfLease);
     if (refusal !== undefined) {
-      const answer = "type" in refusal ? refusal : notAllowed(refusal);
+      const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
       if (answer.type === "ErrorResponse") this.refusals.add(answer.code);
       this.#answer(client, transactionId, [answer]);
       return client.hasRoomForMore;

@@ -7,7 +7,7 @@ import type { ClientResponse, ErrorResponse, PackraftError } from "../../packraf
 import type { AccessRefusal } from "../access/mod.ts";
 import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ByteStream } from "./platform.ts";
-import { encryptionProblemOf, type Trust } from "./proofs.ts";
+import { encryptionProblemOf, type Trust, wordsOfProof } from "./proofs.ts";
 
 /** The answer for a client that asks for another cluster, by a name that people chose or by a uid that it has seen. */
 export function clusterRefusalOf(wanted: Cluster, own: Cluster): ClientResponse | undefined {
@@ -31,8 +31,10 @@ function withoutEmpty({ clusterId, clusterUid }: Cluster): { clusterId?: string;
   return clusterId === "" ? { clusterUid } : { clusterId, clusterUid };
 }
 
-export function notAllowed({ code, message }: AccessRefusal): ClientResponse {
-  return refused(code, message);
+/** A client that relies on its certificate would else look for a token that it never had. */
+export function notAllowed({ code, message }: AccessRefusal, stream: ByteStream): ClientResponse {
+  const proved = code === "unauthenticated" ? wordsOfProof(stream) : undefined;
+  return refused(code, proved === undefined ? message : `${message}; as for the client, ${proved}`);
 }
 
 export function notNow(message: string): ClientResponse {

@@ -6,10 +6,13 @@
  */
 import { wordsOfName } from "../../packraft/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import type { ByteStream } from "./platform.ts";
+import type { ByteStream, Proof } from "./platform.ts";
 
 /** The part of the configuration that says whom to trust. */
 export type Trust = Pick<ClusterConfig, "clusterId" | "tls">;
+
+/** What somebody proves who uses TLS and has no certificate. For a client with a token that is the usual thing. */
+export const NO_CERTIFICATE: Proof = { name: undefined, problem: "it shows no certificate" };
 
 /**
  * Why the other side of this connection is not node `node` of the cluster; undefined if it is. Without `node`, every node
@@ -45,4 +48,10 @@ export function encryptionProblemOf(
 /** The name in the certificate of a client; undefined if it has shown none of this cluster. */
 export function clientNameIn({ proof }: Pick<ByteStream, "proof">, { clusterId }: Trust): string | undefined {
   return proof?.name?.cluster === clusterId ? proof.name.client : undefined;
+}
+
+/** What to tell a client of its certificate, when it is not let in; undefined if it has shown none. */
+export function wordsOfProof({ proof }: Pick<ByteStream, "proof">): string | undefined {
+  if (proof === undefined || proof === NO_CERTIFICATE) return undefined;
+  return proof.name === undefined ? proof.problem : `its certificate is that of ${wordsOfName(proof.name)}`;
 }

@@ -1,11 +1,13 @@
 /** Clients of real nodes over TLS, with and without certificates of their own. */
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { tokenText } from "../../src/access/mod.ts";
 import {
   connect,
   DraftyClient,
   type DraftyClientOptions,
   type TlsOptions,
   tlsPlatform,
+  UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { silenceAt } from "../../src/explanation/silence.ts";
@@ -22,7 +24,8 @@ class TlsCluster implements AsyncDisposable {
   readonly nodes: RunningNode[] = [];
   readonly ports = freePorts(HOST, 9);
 
-  async start(settings = "", wish: Wish = {}): Promise<void> {
+  /** @param access the text of a token file */
+  async start(settings = "", wish: Wish = {}, access?: string): Promise<void> {
     Deno.writeTextFileSync(`${this.directory}/ca.pem`, HOME.cert);
     const text = [1, 2, 3].map((id) =>
       `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${this.port(id, 0)}\nclient_port = ${
@@ -33,8 +36,10 @@ class TlsCluster implements AsyncDisposable {
       const [name = "", file = ""] = line.split(" = ");
       return `${name} = "${this.directory}/${file || "ca"}.${name === "key" ? "key" : "pem"}"\n`;
     }).join("");
+    if (access !== undefined) Deno.writeTextFileSync(`${this.directory}/tokens`, access, { mode: 0o600 });
+    const tokens = access === undefined ? "" : `[access]\ntokens = "${this.directory}/tokens"\n`;
     const config = parseClusterConfig(
-      `[cluster]\nid = "${CLUSTER}"\n[tls]\n${tls}${settings}\n${text}`,
+      `[cluster]\nid = "${CLUSTER}"\n${tokens}[tls]\n${tls}${settings}\n${text}`,
       "the test",
     );
     await Promise.all([1, 2, 3].map(async (node) => {
@@ -143,3 +148,28 @@ Deno.test("tls takes the text of files and not their paths, and a certificate on
   assertThrows(open({ ca: "tls/ca.pem" }), Error, "tls.ca is no text in PEM; give what the file holds");
   assertThrows(open({ ca: HOME.cert, cert: HOME.cert }), Error, "tls has only one of cert and key");
 });
+
+testOnLoopback(
+  "a client that is known by its certificate is served, and another is told what is wrong with its own",
+  async () => {
+    await using cluster = new TlsCluster();
+    await cluster.start(
+      "",
+      {},
+      tokenText({ name: "web", role: "read", tokenHash: undefined, scope: undefined }),
+    );
+    const pingAs = async (client: string | undefined, wish?: Wish) => {
+      const own = client === undefined ? {} : await certified({ cluster: CLUSTER, client }, wish);
+      using asker = new DraftyClient(cluster.options({ ca: HOME.cert, ...own }));
+      await asker.ping();
+    };
+    const refusalOf = async (...who: Parameters<typeof pingAs>) =>
+      (await assertRejects(() => pingAs(...who), UnauthenticatedError)).message;
+
+    await pingAs("web");
+    assertMatch(await refusalOf("web", { fromDay: -5 }), /its certificate ended on /);
+    assertMatch(await refusalOf("web", { authority: FOREIGN }), /its certificate is not from an authority/);
+    assertMatch(await refusalOf("shop"), /its certificate is that of client "shop" of cluster "home"/);
+    assertMatch(await refusalOf(undefined), /or none that it knows$/);
+  },
+);

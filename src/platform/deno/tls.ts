@@ -16,6 +16,7 @@ import type { Server } from "node:net";
 import { type CertifiedName, genuineCertificate, nameInCertificate } from "../../../packraft/mod.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
+import { NO_CERTIFICATE } from "../../node/proofs.ts";
 import { certificatesIn, type Credentials } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
 import { ProvenConnections } from "./proven_connections.ts";
@@ -73,16 +74,20 @@ export class TlsIdentity {
   prove(socket: TLSSocket): Proof {
     const refused = (problem: string) => ({ name: undefined, problem });
     const { raw, subjectaltname, valid_from: from, valid_to: to } = socket.getPeerCertificate() ?? {};
-    if (to === undefined) return refused("it shows no certificate");
+    if (to === undefined) return NO_CERTIFICATE;
     if (socket.isSessionReused()) {
       return refused("it resumes a TLS session, and its certificate counts only in a full handshake");
     }
     const name = nameInCertificate(subjectaltname);
-    const isInTime = Date.parse(from) <= Date.now() && Date.now() <= Date.parse(to);
-    const certificate = socket.authorized && isInTime
-      ? genuineCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca)
-      : undefined;
-    if (certificate === undefined) return refused(problemOf(name, from, to));
+    if (!(Date.now() <= Date.parse(to))) return refused(`its certificate ended on ${to}`);
+    if (!(Date.parse(from) <= Date.now())) {
+      return refused(`its certificate begins on ${from} only; is a clock wrong?`);
+    }
+    const certificate = genuineCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca);
+    if (certificate === undefined) {
+      return refused("its certificate is not from an authority that is trusted here");
+    }
+    if (!socket.authorized) return refused(unfitnessOf(name));
     if (name === undefined) return refused("its certificate names neither a node nor a client");
     this.proven.add(socket, certificate);
     return { name, problem: "" };
@@ -118,10 +123,11 @@ function contextOf({ ca, cert, key }: Credentials): SecureContext {
   return createSecureContext({ ...VERSION, ca, cert, key });
 }
 
-/** Why a certificate does not count. What it says of itself only helps to find the mistake. */
-function problemOf(name: CertifiedName | undefined, from: string, to: string): string {
-  if (Date.parse(to) < Date.now()) return `its certificate ended on ${to}`;
-  if (Date.parse(from) > Date.now()) return `its certificate begins on ${from} only; is a clock wrong?`;
-  if (name?.client !== undefined) return "it shows the certificate of a client";
-  return "its certificate is not from an authority that is trusted here";
+/** Why Deno refuses a certificate that a trusted authority has made. Deno itself gives no true reason. */
+function unfitnessOf(name: CertifiedName | undefined): string {
+  if (name?.client !== undefined) {
+    return "it shows the certificate of a client, which is not made for this use";
+  }
+  return "its certificate is from a trusted authority, but not fit for a node: it has to be for both servers and " +
+    "clients, be no authority itself, and not be signed with SHA-1";
 }

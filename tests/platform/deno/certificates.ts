@@ -4,6 +4,7 @@
  * @module
  */
 import { X509Certificate } from "node:crypto";
+import * as x509 from "@peculiar/x509";
 import type { CertifiedName } from "../../../packraft/mod.ts";
 import { issue, type KeyPair, makeAuthority } from "../../../src/cli/authority.ts";
 import type { Credentials } from "../../../src/platform/deno/credentials.ts";
@@ -33,6 +34,34 @@ export async function forged(name: CertifiedName): Promise<KeyPair> {
   const { cert, key } = await certified(name, { authority: { cert: HOME.cert, key: FOREIGN.key } });
   const der = new Uint8Array(new X509Certificate(cert).raw).toHex().replace("a003020102", "a003020100");
   return { cert: new X509Certificate(Uint8Array.fromHex(der)).toString(), key };
+}
+
+/** From the trusted authority, but for servers only, as tools for web servers make them. */
+export async function serverOnly(name: CertifiedName): Promise<KeyPair> {
+  const { cert, key } = await certified(name);
+  const usual = new x509.X509Certificate(cert);
+  const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+  const made = await x509.X509CertificateGenerator.create({
+    subject: usual.subject,
+    issuer: usual.issuer,
+    notBefore: usual.notBefore,
+    notAfter: usual.notAfter,
+    publicKey: usual.publicKey,
+    signingAlgorithm: algorithm,
+    signingKey: await crypto.subtle.importKey(
+      "pkcs8",
+      x509.PemConverter.decodeFirst(HOME.key),
+      algorithm,
+      false,
+      ["sign"],
+    ),
+    extensions: usual.extensions.map((extension) =>
+      extension instanceof x509.ExtendedKeyUsageExtension
+        ? new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth])
+        : extension
+    ),
+  });
+  return { cert: made.toString("pem"), key };
 }
 
 export function credentials(pair: KeyPair, ca = HOME.cert): Credentials {

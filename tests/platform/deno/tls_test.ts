@@ -22,6 +22,7 @@ import {
   forged,
   HOME,
   identityOf,
+  serverOnly,
   type Wish,
 } from "./certificates.ts";
 import { run } from "../../gateways/kv_clients.ts";
@@ -164,6 +165,18 @@ for (const [what, name, wish, reason] of STRANGERS) {
     assertEquals(meeting.received, []);
   });
 }
+
+testOnLoopback(
+  "a certificate of the trusted authority that is for servers only is not blamed on the authority",
+  async () => {
+    await using meeting = new Meeting();
+    await meeting.listen(await identityOf(nodeNamed(1)));
+    const { there, here } = await meeting.send(new TlsIdentity(credentials(await serverOnly(nodeNamed(2)))));
+    assertMatch(there, /from a trusted authority, but .* for both servers and clients/);
+    assertMatch(here, /from a trusted authority, but .* for both servers and clients/);
+    assertEquals(meeting.received, []);
+  },
+);
 
 testOnLoopback("over TLS nothing is sent to another node than the one that is meant", async () => {
   await using meeting = new Meeting();
