@@ -9,6 +9,12 @@ import type { RaftServer } from "../raft/mod.ts";
 
 /** At most one such entry in this time, whatever is due: each costs every node a sync. */
 const LEAST_GAP_MS = 20;
+/**
+ * Time that has passed and is not logged yet is lost when the nodes restart. So it is logged after this long, or after
+ * a tenth of the time to the next end if that is more. Else a restart could double the time that a pair lives.
+ */
+const UNLOGGED_MS = 5_000;
+const UNLOGGED_PART = 0.1;
 
 export class TimePassing {
   readonly #raft: RaftServer;
@@ -35,7 +41,9 @@ export class TimePassing {
     if (due === undefined || lastApplied < this.#raft.lastLogIndex) return Infinity;
     if (due.timeMs === Infinity && due.elapsedMs === Infinity) return Infinity;
     const { timeMs, passedMs } = this.#raft.timeStamp;
-    const missingMs = Math.min(due.timeMs - timeMs, due.elapsedMs - time.elapsedMs - passedMs);
+    const leftMs = due.elapsedMs - time.elapsedMs;
+    const unloggedMs = Math.min(leftMs, Math.max(UNLOGGED_MS, leftMs * UNLOGGED_PART));
+    const missingMs = Math.min(due.timeMs - timeMs, unloggedMs - passedMs);
     return Math.max(nowMs + missingMs, this.#loggedMs + LEAST_GAP_MS);
   }
 }

@@ -102,3 +102,20 @@ Deno.test("a machine for which something is always due does not fill the log", (
   const count = replica.view().lastLogIndex - before;
   assert(count > 20 && count <= 51, `${count} entries in a second`);
 });
+
+Deno.test("while something is due later, a restart can lose only a little of the time that has passed", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  machine.due = { timeMs: Infinity, elapsedMs: 600_000 };
+  for (let passedMs = 10_000; passedMs < 600_000; passedMs += 10_000) {
+    pass(10_000);
+    const loggedMs = replica.store.time.elapsedMs;
+    assert(
+      passedMs - loggedMs <= Math.max(5_000, (600_000 - loggedMs) / 10),
+      `${loggedMs} of ${passedMs} ms`,
+    );
+  }
+  assertEquals(machine.told, []);
+  const count = replica.view().lastLogIndex - before;
+  assert(count < 40, `${count} entries in ten minutes`);
+});
