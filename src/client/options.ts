@@ -19,7 +19,7 @@ import { checkedTls, tlsPlatform } from "./tls.ts";
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
 /** The longest time that the timers of all runtimes can count, in ms. A longer one would ring at once. */
-const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** The options of a client. */
 export interface DraftyClientOptions {

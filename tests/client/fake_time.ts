@@ -27,6 +27,11 @@ export class FakeTime implements ClientPlatform {
     return () => this.#timers.delete(timer);
   }
 
+  /** Time passes, and no timer has rung yet. */
+  standStill(ms: number): void {
+    this.#nowMs += ms;
+  }
+
   async pass(ms: number): Promise<void> {
     this.#nowMs += ms;
     for (const timer of [...this.#timers].filter(({ atMs }) => atMs <= this.#nowMs)) {

@@ -2,6 +2,7 @@
  * Leases, locks and elections, on a cluster whose time passes when the test says so.
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ByteWriter, NEWS } from "../../packraft/mod.ts";
 import {
   connect,
@@ -10,6 +11,7 @@ import {
   type Lock,
   LockBusyError,
   RefusedError,
+  RequestError,
 } from "../../src/client/mod.ts";
 import { SocketTime } from "./fake_time.ts";
 import { StoreCluster } from "./store_cluster.ts";
@@ -198,4 +200,97 @@ lockTest("a lock is not held on a lease whose end was already on its way", async
   await using lock = await one.lock("door", { ttlMs: 600_000 });
   await one.atomic().set("a", "x").commit();
   assertEquals((await one.holder("door"))?.token, lock.token);
+});
+
+lockTest("who comes while there is no leader waits for the lock all the same", async (cluster) => {
+  const time = new SocketTime();
+  await using one = await connect(cluster.addresses, { platform: time });
+  cluster.intercept = () => "silence";
+  let outcome: unknown;
+  one.lock("door").then((lock) => outcome = lock.isHeld, (error) => outcome = error);
+  const hurried = one.lock("window", { timeoutMs: 2_000 }).catch((error) => error.message);
+  for (let seconds = 0; seconds < 20; seconds++) await time.pass(1_000);
+  assertEquals(await hurried, "window was not free for 2000 ms, or the cluster did not answer in that time");
+  cluster.intercept = undefined;
+  while (outcome === undefined) await time.pass(100);
+  assertEquals(outcome, true);
+});
+
+lockTest("a lock is released though the first attempt gets no answer", async (cluster, client) => {
+  const time = new SocketTime();
+  await using one = await connect(cluster.addresses, { platform: time });
+  const lock = await one.lock("door");
+  cluster.intercept = () => {
+    cluster.intercept = undefined;
+    return "silence";
+  };
+  let isReleased = false;
+  void lock.release().then(() => isReleased = true);
+  while (cluster.intercept !== undefined) await time.pass(0);
+  await time.pass(1_000);
+  for (let ms = 0; !isReleased; ms += 100) await time.pass(ms < 1_000 ? 100 : 0);
+  assertEquals(await (await client()).holder("door"), undefined);
+});
+
+lockTest("a lease whose grant was slow is renewed in time", async (cluster) => {
+  const time = new SocketTime();
+  await using one = await connect(cluster.addresses, { platform: time });
+  cluster.intercept = () => {
+    cluster.intercept = undefined;
+    void time.pass(600);
+  };
+  const lease = await one.lease({ ttlMs: 1_000 });
+  const writes = cluster.index;
+  await time.pass(0);
+  await one.put("a", "x"); // its answer comes after that of the renewal
+  assertEquals(cluster.index, writes + 2);
+  await time.pass(300);
+  assertEquals(lease.isAlive, true);
+});
+
+lockTest(
+  "a time that no timer can count, and a name of the wrong length, are refused",
+  async (_cluster, client) => {
+    const one = await client();
+    await assertRejects(() => one.lock("door", { ttlMs: 2 ** 31 }), RequestError, "from 100 to 2147483647");
+    await assertRejects(() => one.lock(""), RequestError, "has 0 B; give 1 to 1024");
+    await assertRejects(() => one.lock("x".repeat(1_025)), RequestError, "has 1025 B; give 1 to 1024");
+    await (await one.lock("x".repeat(1_024))).release();
+  },
+);
+
+lockTest(
+  "the signal of elect stops who leads, and the lock is kept until that is done",
+  async (_cluster, client) => {
+    const one = await client();
+    const giveUp = new AbortController();
+    const reason = new Error("shutting down");
+    const elected = one.elect("leader", async ({ signal, token }) => {
+      giveUp.abort(reason);
+      assertEquals([signal.reason, (await one.holder("leader"))?.token], [reason, token]);
+    }, { signal: giveUp.signal });
+    assertEquals(await elected.catch((error) => error), reason);
+    assertEquals(await one.holder("leader"), undefined);
+  },
+);
+
+lockTest("who has lost the lead stands again, however its function ends", async (cluster) => {
+  const time = new SocketTime();
+  await using one = await connect(cluster.addresses, { platform: time });
+  const terms = [
+    async ({ signal }: Lock) => {
+      cluster.pass(10_000);
+      await Promise.all([sleep(60_000, undefined, { signal }), time.pass(10_000)]);
+    },
+    () => {
+      cluster.pass(10_000);
+      time.standStill(10_000);
+      return "too late";
+    },
+    async (lock: Lock) => {
+      await lock.release();
+      return "released by itself";
+    },
+  ];
+  assertEquals(await one.elect("leader", async (lock) => await terms.shift()?.(lock)), "released by itself");
 });

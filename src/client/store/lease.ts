@@ -5,7 +5,7 @@
  * @module
  */
 import { LeaseLostError, RefusedError } from "../errors.ts";
-import { type CallOptions, checkWhole } from "../options.ts";
+import { type CallOptions, checkWhole, MAX_TIMEOUT_MS } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
 import { refusedBy } from "./refusals.ts";
@@ -14,7 +14,7 @@ import { refusedBy } from "./refusals.ts";
 export interface LeaseOptions extends CallOptions {
   /**
    * How long the lease lasts after its last renewal, in ms. If this program dies, others wait this long for what the
-   * lease holds. By default 10,000.
+   * lease holds. From 100 ms to 24 days; by default 10,000.
    */
   readonly ttlMs?: number;
 }
@@ -28,8 +28,11 @@ const RENEWALS = 3;
  * late.
  */
 const TRUSTED_PART = 0.85;
-/** To end a lease is a courtesy, so this does not take long: without it, the lease ends by itself. */
-const END_TIMEOUT_MS = 1_000;
+/**
+ * To end a lease is a courtesy, so this does not take long: without it, the lease ends by itself. But it is enough to
+ * ask another node if the leader has fallen silent.
+ */
+const END_TIMEOUT_MS = 3_000;
 
 /** A lease that this program holds. */
 export class Lease implements AsyncDisposable {
@@ -55,7 +58,7 @@ export class Lease implements AsyncDisposable {
    */
   static async grant(calls: StoreCalls, options: LeaseOptions = {}, isReliedOn = true): Promise<Lease> {
     const { ttlMs = DEFAULT_TTL_MS } = options;
-    checkWhole("ttlMs", ttlMs, MIN_TTL_MS);
+    checkWhole("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
     // Counted from before the request: the time of the lease begins when the cluster has it, which is before the answer
     // is here.
     const sinceMs = calls.platform.now();
@@ -74,7 +77,7 @@ export class Lease implements AsyncDisposable {
     calls.closed.addEventListener("abort", () => this.#lose("the client was closed"), {
       signal: this.#over.signal,
     });
-    void this.#renew();
+    void this.#renew(sinceMs);
   }
 
   /** Aborted when the lease may have ended by itself, and before anybody else can have what it held. */
@@ -85,6 +88,11 @@ export class Lease implements AsyncDisposable {
   /** Whether the lease lasts at this moment. A program that stood still learns it here before its signal is aborted. */
   get isAlive(): boolean {
     return !this.#over.signal.aborted && this.#calls.platform.now() < this.#trustedUntilMs;
+  }
+
+  /** Aborts the signal now if it is overdue. A program that stood still gets here before the timer does. */
+  maybeLose(): void {
+    if (!this.#over.signal.aborted && !this.isAlive) this.#loseByTime();
   }
 
   /** Says that somebody relies on the lease from now on. Rejects with a `RefusedError` if it has ended. */
@@ -119,13 +127,15 @@ export class Lease implements AsyncDisposable {
     }
   }
 
-  async #renew(): Promise<void> {
+  /** The pauses count from each request, as the trust does. Else one slow answer would leave no time to renew. */
+  async #renew(askedMs: number): Promise<void> {
     const { platform } = this.#calls;
     const { signal } = this.#over;
     for (;;) {
-      await pause(platform, this.ttlMs / RENEWALS, signal);
+      await pause(platform, Math.max(0, askedMs + this.ttlMs / RENEWALS - platform.now()), signal);
       if (signal.aborted) return;
-      const leftMs = Math.max(1, this.#trustedUntilMs - platform.now());
+      askedMs = platform.now();
+      const leftMs = Math.max(1, this.#trustedUntilMs - askedMs);
       try {
         await this.#renewOnce({ signal, ...(this.#isReliedOn && { timeoutMs: leftMs }) });
       } catch (error) {
@@ -147,9 +157,11 @@ export class Lease implements AsyncDisposable {
     this.#cancelAlarm();
     if (!this.#isReliedOn || this.#over.signal.aborted) return;
     const leftMs = this.#trustedUntilMs - this.#calls.platform.now();
-    this.#cancelAlarm = this.#calls.platform.after(Math.max(0, leftMs), () => {
-      this.#lose(`the cluster could not be told for ${this.ttlMs} ms that it is needed`);
-    });
+    this.#cancelAlarm = this.#calls.platform.after(Math.max(0, leftMs), () => this.#loseByTime());
+  }
+
+  #loseByTime(): void {
+    this.#lose(`the cluster could not be told for ${this.ttlMs} ms that it is needed`);
   }
 
   #lose(why: string): void {

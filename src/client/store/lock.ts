@@ -9,7 +9,14 @@
  */
 import { LOCK_DATABASE, type Range, type StoredPair, versionstampOf } from "../../../packraft/mod.ts";
 import { encodeTupleKey, prefixRangeOf } from "../../encodings/mod.ts";
-import { HistoryGoneError, LockBusyError, RefusedError, RequestError } from "../errors.ts";
+import {
+  ClientError,
+  HistoryGoneError,
+  LockBusyError,
+  RefusedError,
+  RequestError,
+  SessionLostError,
+} from "../errors.ts";
 import { type CallOptions, checkedTimeout } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -49,18 +56,16 @@ export class Lock implements AsyncDisposable {
    * it has seen. Nothing else stops a program that has lost the lock and does not know it yet.
    */
   readonly token: string;
+  /** Aborted when the lock may be lost, or when the signal of `elect` is. Stop the protected work then. */
+  readonly signal: AbortSignal;
   readonly #lease: Lease;
 
   /** Use `store.lock()`. */
-  constructor(name: string, token: string, lease: Lease) {
+  constructor(name: string, token: string, lease: Lease, stop?: AbortSignal) {
     this.name = name;
     this.token = token;
+    this.signal = eitherOf(lease.signal, stop);
     this.#lease = lease;
-  }
-
-  /** Aborted when the lock may be lost. Stop the protected work then. */
-  get signal(): AbortSignal {
-    return this.#lease.signal;
   }
 
   /**
@@ -81,6 +86,19 @@ export class Lock implements AsyncDisposable {
   }
 }
 
+/** What somebody asks for, and whether another has been seen to stand before it. */
+interface Wish {
+  readonly prefix: Uint8Array;
+  readonly value: string;
+  hasWaited: boolean;
+}
+
+/** The first place in a queue. */
+interface Turn {
+  readonly token: string;
+  readonly lease: Lease;
+}
+
 export class Locks {
   readonly #calls: StoreCalls;
 
@@ -90,45 +108,32 @@ export class Locks {
 
   /** Waits in the queue until the lock is held. */
   async take(name: string, options: LockOptions = {}): Promise<Lock> {
-    const prefix = queueOf(name);
-    const { timeoutMs, signal, ttlMs, value = "" } = options;
-    const limit = new AbortController();
-    const cancel = timeoutMs === undefined ? () => {} : this.#calls.platform.after(
-      checkedTimeout("timeoutMs", timeoutMs),
-      () => limit.abort(new LockBusyError(`${name} was not free for ${timeoutMs} ms`)),
-    );
-    const giveUp = signal === undefined ? limit.signal : AbortSignal.any([signal, limit.signal]);
-    try {
-      for (;;) {
-        const lock = await this.#queueUp(name, prefix, value, { ttlMs, signal: giveUp });
-        if (lock !== undefined) return lock;
-        // The cluster was unreachable for so long that the place in the queue is gone.
-      }
-    } finally {
-      cancel();
-    }
+    const { token, lease } = await this.#win(name, options);
+    return new Lock(name, token, lease);
   }
 
   /**
    * Takes the lock again and again, and calls `lead` each time. Ends with what `lead` returns while it still has the
-   * lock.
+   * lock. The lock is kept until `lead` has ended, also if the caller gives up.
    */
   async elect<Result>(
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
-    options?: LockOptions,
+    options: LockOptions = {},
   ): Promise<Result> {
     for (;;) {
-      const lock = await this.take(name, options);
+      const { token, lease } = await this.#win(name, options);
+      const lock = new Lock(name, token, lease, options.signal);
       try {
         const result = await lead(lock);
+        lease.maybeLose();
         if (!lock.signal.aborted) return result;
       } catch (error) {
-        // `lead` ended because the lock was lost. It is called again with the next lock.
-        if (!lock.signal.aborted || error !== lock.signal.reason) throw error;
+        if (!isFrom(lock.signal, error)) throw error;
       } finally {
         await lock.release();
       }
+      options.signal?.throwIfAborted();
     }
   }
 
@@ -139,13 +144,34 @@ export class Locks {
     return { token: versionstampOf(first.version), value: new TextDecoder().decode(first.value) };
   }
 
+  async #win(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<Turn> {
+    const wish = { prefix: queueOf(name), value, hasWaited: false };
+    const limit = new AbortController();
+    const cancel = timeoutMs === undefined ? () => {} : this.#calls.platform.after(
+      checkedTimeout("timeoutMs", timeoutMs),
+      () => {
+        const or = wish.hasWaited ? "" : ", or the cluster did not answer in that time";
+        limit.abort(new LockBusyError(`${name} was not free for ${timeoutMs} ms${or}`));
+      },
+    );
+    const giveUp = eitherOf(limit.signal, signal);
+    try {
+      for (;;) {
+        const turn = await this.#persistently(giveUp, () => this.#queueUp(wish, { ttlMs, signal: giveUp }));
+        if (turn !== undefined) return turn;
+        // The cluster was unreachable for so long that the place in the queue is gone.
+      }
+    } finally {
+      cancel();
+    }
+  }
+
   /** Undefined if the lease ended during the wait. */
   async #queueUp(
-    name: string,
-    prefix: Uint8Array,
-    value: string,
+    wish: Wish,
     options: LeaseOptions & { readonly signal: AbortSignal },
-  ): Promise<Lock | undefined> {
+  ): Promise<Turn | undefined> {
+    const { prefix, value } = wish;
     // This lease only keeps a place in the queue so far, so the cluster alone decides whether it lasts: nobody loses a
     // place because of an election.
     const lease = await Lease.grant(this.#calls, options, false);
@@ -157,10 +183,10 @@ export class Locks {
       if (!place.ok) return undefined;
       const token = place.version;
       const signal = AbortSignal.any([options.signal, lease.signal]);
-      if (!await this.#waitForTurn(prefix, token, signal)) return undefined;
+      if (!await this.#waitForTurn(wish, token, signal)) return undefined;
       await this.#persistently(signal, () => lease.relyOn(signal));
       isHeld = true;
-      return new Lock(name, token, lease);
+      return { token, lease };
     } catch (error) {
       options.signal.throwIfAborted();
       if (lease.signal.aborted || isOver(error)) return undefined;
@@ -171,7 +197,8 @@ export class Locks {
   }
 
   /** False if the place in the queue is gone. */
-  async #waitForTurn(prefix: Uint8Array, token: string, signal: AbortSignal): Promise<boolean> {
+  async #waitForTurn(wish: Wish, token: string, signal: AbortSignal): Promise<boolean> {
+    const { prefix } = wish;
     const own = keyIn(prefix, token);
     for (;;) {
       const { version, pairs: [last, beforeIt] } = await this.#persistently(signal, () => {
@@ -179,6 +206,7 @@ export class Locks {
       });
       if (last === undefined || compareBytes(last.key, own) !== 0) return false;
       if (beforeIt === undefined) return true;
+      wish.hasWaited = true;
       await this.#waitForChange(beforeIt.key, version, signal);
       signal.throwIfAborted();
     }
@@ -196,17 +224,14 @@ export class Locks {
     }
   }
 
-  /**
-   * Repeats a call while there is no leader, because the place in the queue is worth keeping. Only the signal ends
-   * this.
-   */
+  /** Repeats a call for as long as the cluster cannot serve it: whoever wants a lock has time. */
   async #persistently<Result>(signal: AbortSignal, call: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
         return await call();
       } catch (error) {
         signal.throwIfAborted();
-        if (isOver(error)) throw error;
+        if (!mayPass(error)) throw error;
         await pause(this.#calls.platform, RETRY_PAUSE_MS, signal);
       }
     }
@@ -226,6 +251,21 @@ export class Locks {
   }
 }
 
+function eitherOf(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
+  return other === undefined ? signal : AbortSignal.any([signal, other]);
+}
+
+/** Whether the signal has caused the error. The functions of Node wrap the reason in an `AbortError`. */
+function isFrom({ aborted, reason }: AbortSignal, error: unknown): boolean {
+  return aborted && (error === reason || (error instanceof Error && error.cause === reason));
+}
+
+/** Whether waiting can help. It cannot if a token was taken back, say. */
+function mayPass(error: unknown): boolean {
+  if (error instanceof SessionLostError) return error.isRetry; // else the client cannot take a new id
+  return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
+}
+
 /** Whether an error says that the lease has ended. */
 function isOver(error: unknown): boolean {
   return error instanceof RefusedError && error.refusal === "noSuchLease";
@@ -234,8 +274,9 @@ function isOver(error: unknown): boolean {
 /** The prefix of all keys in a queue. */
 function queueOf(name: string): Uint8Array {
   const key = encodeTupleKey([name]);
-  if (name !== "" && key.length <= MAX_NAME_BYTES) return key;
-  throw new RequestError(`the name of a lock has ${key.length} B; give 1 to ${MAX_NAME_BYTES}`);
+  const bytes = key.length - encodeTupleKey([""]).length;
+  if (bytes >= 1 && bytes <= MAX_NAME_BYTES) return key;
+  throw new RequestError(`the name of a lock has ${bytes} B; give 1 to ${MAX_NAME_BYTES}`);
 }
 
 /** The key in the queue that a write of this version has set. */
