@@ -6,19 +6,26 @@
 
 /** The process and its present descendants. If the system does not list them, only the process itself. */
 export async function processTree(pid: number): Promise<number[]> {
-  const children = new Map<number, number[]>();
-  for (const line of (await processList()).split("\n")) {
-    const [child = 0, parent = 0] = line.trim().split(/\s+/).map(Number);
-    children.set(parent, [...children.get(parent) ?? [], child]);
-  }
-  const tree = [pid];
-  for (const one of tree) tree.push(...children.get(one) ?? []);
-  return tree;
+  return [...new Set([pid, ...await survivorsOf([pid])])];
+}
+
+/** Those of the processes that still run, and their present descendants. None if the system does not list them. */
+export async function survivorsOf(pids: readonly number[]): Promise<number[]> {
+  const running = (await processList()).split("\n").map((line) => line.trim().split(/\s+/))
+    .filter(([, , state]) => state !== undefined && !state.startsWith("Z")) // a zombie has ended
+    .map(([pid, parent]) => ({ pid: Number(pid), parent: Number(parent) }));
+  const children = Map.groupBy(running, ({ parent }) => parent);
+  const found = new Set(running.map(({ pid }) => pid).filter((pid) => pids.includes(pid)));
+  for (const one of found) for (const { pid } of children.get(one) ?? []) found.add(pid);
+  return [...found];
 }
 
 async function processList(): Promise<string> {
   try {
-    const { stdout } = await new Deno.Command("ps", { args: ["-e", "-o", "pid=,ppid="], stderr: "null" })
+    const { stdout } = await new Deno.Command("ps", {
+      args: ["-e", "-o", "pid=", "-o", "ppid=", "-o", "stat="],
+      stderr: "null",
+    })
       .output();
     return new TextDecoder().decode(stdout);
   } catch {

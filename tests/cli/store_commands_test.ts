@@ -205,17 +205,34 @@ processTest(
 );
 
 processTest(
+  "lock keeps its lock until the commands of a shell that a signal has killed have ended",
+  async (fixture) => {
+    const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo begun; while :; do sleep 0.1; done`;
+    const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0"; echo never', worker);
+    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+    assertEquals((await lines.next()).value, "begun");
+    holder.kill("SIGTERM");
+    const next = await fixture.run("lock", "shell", "--ttl", "16.1s", "--", "test", "-e", "ended");
+    assertEquals([next.code, (await holder.status).code], [0, 143], next.err);
+    await Promise.all([lines.return?.(), holder.stderr.cancel()]);
+  },
+);
+
+processTest(
   "a lock that is lost ends the program with all that it has started, and the code is 9",
   async (fixture) => {
-    const script = "sleep 60 & echo $!; trap '' TERM; while :; do sleep 1; done";
+    const script =
+      "trap 'sleep 60 & echo $!; wait' TERM; sleep 60 & echo $!; wait; while :; do sleep 1; done";
     const holder = fixture.begin("lock", "x", "--ttl", "3s", "--", "sh", "-c", script);
     const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
     const pid = Number((await lines.next()).value);
     assert(pid > 0);
     await fixture.cluster.killAll();
     assertEquals((await holder.status).code, 9);
+    // On a busy machine the shell may be killed before it has started its last process.
+    const pids = [pid, (await lines.next()).value ?? pid].join();
     const { success } = await new Deno.Command("sh", {
-      args: ["-c", `ps -o stat= -p ${pid} | grep -v Z`],
+      args: ["-c", `ps -o stat= -p ${pids} | grep -v Z`],
       stdout: "null",
     }).output();
     assertEquals(success, false, "what the shell had in the background has ended too");
