@@ -252,6 +252,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   /** Does what a write says, without asking whether it was done before: {@linkcode ReplicatedState.apply} has. */
   protected execute(write: LoggedCommand): Done {
+    if (this.ownRequests === undefined) this.#requireKnown(write); // the leader does not judge those
     const result = this.#applied(write);
     if (!(result instanceof Uint8Array)) {
       throw this.#broken(`gave ${shownKind(result)} for entry ${write.index}; give a Uint8Array, at once`);
@@ -262,6 +263,26 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       );
     }
     return { kind: "done", index: write.index, digest: write.digest | 0, result };
+  }
+
+  /**
+   * A leader logs only what its machine knows. If this one does not know it, `levels` and `levelOf` do not fit each
+   * other. To go on would leave undone here what a client was told is done.
+   */
+  #requireKnown({ command, index }: LoggedCommand): void {
+    const version = this.#configuration?.levels?.at(-1);
+    if (version === undefined) return;
+    let level: number | undefined;
+    try {
+      level = this.machine.levelOf?.(this.lent(command));
+    } catch (error) {
+      throw this.#broken(`failed to give the level of entry ${index}`, error);
+    }
+    if (level !== Infinity) return;
+    throw this.#broken(
+      `does not know the command of entry ${index}, which a leader has accepted at the level of ${version}; ` +
+        "start the leader's build here, and see that levels leaves out the first version",
+    );
   }
 
   #applied({ command, index, digest }: LoggedCommand): Uint8Array {

@@ -32,6 +32,14 @@ export interface MachineSamples {
  */
 export function checkStateMachine(make: () => StateMachine, samples: MachineSamples): void {
   const { commands, questions, watched = questions, histories = 20 } = samples;
+  for (const [name, given] of Object.entries({ commands, questions, watched })) {
+    const at = given.findIndex((sample) => !(sample instanceof Uint8Array));
+    if (at < 0) continue;
+    throw new MachineCheckError(
+      "noSamples",
+      `${name}[${at}] is no Uint8Array; give bytes, as TextEncoder makes them`,
+    );
+  }
   if (commands.length === 0) {
     throw new MachineCheckError("noSamples", "commands is empty; give some that change the state");
   }
@@ -52,6 +60,14 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
         rule,
       );
     }
+  }
+  // Last, because a machine that throws here should hear of its rule.
+  const host = makeHost();
+  if (commands.every((command) => host.levelOf(command) === Infinity)) {
+    throw new MachineCheckError(
+      "noSamples",
+      "levelOf() knows none of commands, so nothing was tried; give some that it knows",
+    );
   }
 }
 

@@ -250,6 +250,18 @@ Deno.test("at a feature level that it does not know a program says which version
   assertEquals(older.digest, newer.digest);
 });
 
+Deno.test("a machine does not pass over a command that a leader knew, and it does not", () => {
+  const membership = { clusterUid: "", hasAddresses: false, members: [], levels: ["1.0"] };
+  const levelOf = (command: Uint8Array) => decoder.decode(command) === "new" ? Infinity : 0;
+  const state = new ReplicatedState(Object.assign(new Obedient(), { levelOf }));
+  state.levels = membership.levels;
+  state.apply(entryOf(1, "new")); // a first version without levelOf may have logged any bytes
+  state.apply({ index: 2, term: 1, kind: "configuration", data: encodeMembership(membership) });
+  state.apply(entryOf(3, "old"));
+  assertThrows(() => state.apply(entryOf(4, "new")), MachineError, "does not know the command of entry 4");
+  assertEquals(state.machine.last, "old");
+});
+
 Deno.test("a snapshot brings back the machine, the sessions and the history", () => {
   const state = stateAfter("a", "b");
   const pages = state.snapshotPages();

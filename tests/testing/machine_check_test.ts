@@ -725,3 +725,15 @@ Deno.test("checkStateMachine() wants samples: without any it would find nothing"
     "questions is empty",
   );
 });
+
+Deno.test("samples that are text, or that the machine does not know, are no samples", () => {
+  const commands = ["add a"] as unknown as Uint8Array[];
+  assertThrows(
+    () => checkStateMachine(() => new Texts(), { ...SAMPLES, commands }),
+    MachineCheckError,
+    "commands[0] is no Uint8Array",
+  );
+  const ignorant = () =>
+    Object.assign(new Texts(), { levelOf: () => Infinity, apply: () => new Uint8Array() });
+  assertThrows(() => checkStateMachine(ignorant, SAMPLES), MachineCheckError, "knows none of commands");
+});
