@@ -9,7 +9,7 @@ import { type Range, versionstampOf } from "../../packraft/mod.ts";
 import { Entry } from "../client/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
-import { EXIT_CODES, UsageError } from "./errors.ts";
+import { EXIT_CODES, suggestion, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { pairJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
@@ -44,6 +44,7 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
     throw new UsageError("--everything and --db exclude each other; give one of them");
   }
   await requireCluster(context);
+  if (given.values.has("db")) await requireDatabase(context, spaceOf(given));
   const spaces = isEverything ? ["", ...await filledDatabases(context)] : [spaceOf(given)];
   const isChosen = isEverything || given.values.has("db");
   const leftOut = isChosen ? [] : await filledDatabases(context).catch(ignoreForbidden) ?? [];
@@ -70,6 +71,14 @@ export function momentOf(versions: readonly string[]): string {
   return first === last
     ? `as of version ${last}`
     : `each database as of a version of its own, from ${first} to ${last}`;
+}
+
+/** A slip in the name would replace a good backup by an empty one. */
+async function requireDatabase(context: ActionContext, name: string): Promise<void> {
+  const known = (await storeOf(context).databases().catch(ignoreForbidden))?.map(({ space }) => space);
+  if (known === undefined || known.includes(name)) return;
+  const fix = await suggestion(name, known) || "; --everything exports all that there is";
+  throw new UsageError(`--db ${name}: there is no such database${fix}`);
 }
 
 async function filledDatabases(context: ActionContext): Promise<string[]> {

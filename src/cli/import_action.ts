@@ -5,7 +5,7 @@
  * @module
  */
 import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
-import { RequestError } from "../client/mod.ts";
+import { ClientError, RequestError } from "../client/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
@@ -14,6 +14,7 @@ import { jsonLine } from "./json.ts";
 import { linesOf } from "./lines.ts";
 import { type JsonObject, keyOfJson, lifetimeOfJson, objectOf, valueOfJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
+import { beforeSignalsEnd } from "./stop_signals.ts";
 import { requireCluster, storeOf } from "./store_access.ts";
 import { chunksOf } from "./text_files.ts";
 
@@ -22,20 +23,47 @@ const MAX_LINE_LENGTH = 4 * MAX_COMMAND_BYTES;
 /** How many bytes of pairs go into one write. This leaves some room for the rest of the command. */
 const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
 const PAIR_OVERHEAD_BYTES = 64;
+/** An import waits for minutes, for a leader or for room on a disk. After this long it says so. */
+const SILENCE_MS = 5_000;
 
 export async function importPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
-  const { io, given } = context;
+  const { io, isJson, given } = context;
   const progress = new Progress("imported", (text) => io.err(text));
-  const batch = new Batch(context, (count) => progress.did(count));
+  const batch = new Batch(context, progress);
+  await requireCluster(context);
+  const tellUnfinished = () => {
+    if (isJson || batch.count === 0) return;
+    io.err(
+      `the import ends after ${
+        counted(batch.count, "pair")
+      } or a few more; they stay, and it can be repeated\n`,
+    );
+  };
+  using _onSignals = beforeSignalsEnd(tellUnfinished);
+  try {
+    if (path !== "-" && await isSqliteFile(path)) {
+      const database = given.values.get("db") ?? DEFAULT_DATABASE;
+      for await (const pair of denoKvPairs(path)) await batch.add(database, pair, path);
+      await batch.flush();
+      return tellImported(context, batch, 0);
+    }
+    return await importLines(context, path, batch, progress);
+  } catch (error) {
+    if (error instanceof ClientError) tellUnfinished();
+    throw error;
+  }
+}
+
+async function importLines(
+  context: ActionContext,
+  path: string,
+  batch: Batch,
+  progress: Progress,
+): Promise<number> {
+  const { io, given } = context;
   const database = given.values.get("db");
   const source = path === "-" ? "the input" : path;
   let [line, expected, count, leased, spacesAfter] = [0, 0, 0, 0, 0];
-  await requireCluster(context);
-  if (path !== "-" && await isSqliteFile(path)) {
-    for await (const pair of denoKvPairs(path)) await batch.add(database ?? DEFAULT_DATABASE, pair, path);
-    await batch.flush();
-    return tellImported(context, batch.count, 0);
-  }
   try {
     for await (const text of linesOf(chunksOf(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })) {
       const where = `line ${++line}`;
@@ -58,6 +86,12 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     throw new UsageError(`${error.message}; imported before it: ${counted(batch.count, "pair")}`);
   }
   await batch.flush();
+  if (line === 0) {
+    throw new CommandError(
+      "incompleteFile",
+      `${source} is empty, which no export is; look for the whole file`,
+    );
+  }
   if (count < expected || spacesAfter > 0) {
     const lack = count < expected
       ? `${count} of ${expected} pairs`
@@ -67,7 +101,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       `${source} ends after ${lack}: what it has is imported; look for the whole file`,
     );
   }
-  return tellImported(context, count - leased, leased);
+  return tellImported(context, batch, leased);
 }
 
 /** How many pairs the first line of a space announces. */
@@ -79,10 +113,18 @@ function pairCountIn(header: unknown, where: string): number {
   );
 }
 
-function tellImported({ io, isJson }: ActionContext, pairs: number, leased: number): number {
-  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leased }));
+function tellImported(
+  { io, isJson }: ActionContext,
+  { count: pairs, expired }: Batch,
+  leased: number,
+): number {
+  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leased + expired }));
   else {
-    const rest = leased === 0 ? "" : `, and left out ${leased} that went with a lease`;
+    const leftOut = [
+      ...(leased === 0 ? [] : [`${leased} that went with a lease`]),
+      ...(expired === 0 ? [] : [`${expired} whose time is up`]),
+    ];
+    const rest = leftOut.length === 0 ? "" : `, and left out ${leftOut.join(" and ")}`;
     io.out(`imported ${counted(pairs, "pair")}${rest}\n`);
   }
   return EXIT_CODES.done;
@@ -91,17 +133,19 @@ function tellImported({ io, isJson }: ActionContext, pairs: number, leased: numb
 /** Pairs of one space that are written together. */
 class Batch {
   readonly #context: ActionContext;
-  readonly #wrote: (count: number) => void;
+  readonly #progress: Progress;
   #space = "";
   #operation;
   #pending = 0;
   #bytes = 0;
   /** How many pairs were written. */
   count = 0;
+  /** How many were left out because their time is up. To set one would delete what its key has now. */
+  expired = 0;
 
-  constructor(context: ActionContext, wrote: (count: number) => void) {
+  constructor(context: ActionContext, progress: Progress) {
     this.#context = context;
-    this.#wrote = wrote;
+    this.#progress = progress;
     this.#operation = storeOf(context).atomic();
   }
 
@@ -115,6 +159,9 @@ class Batch {
   }
 
   async add(space: string, { key, value, lifetime }: ImportedPair, where: string): Promise<void> {
+    if (lifetime.expiresAt !== undefined && Number(lifetime.expiresAt) <= Date.now()) {
+      return void this.expired++;
+    }
     const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
     const isFull = this.#pending === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
     if (space !== this.#space || isFull) {
@@ -133,9 +180,17 @@ class Batch {
 
   async flush(): Promise<void> {
     if (this.#pending === 0) return;
-    await this.#operation.commit();
+    const { io, isJson } = this.#context;
+    const waiting = setTimeout(() => {
+      if (!isJson) {
+        io.err(
+          `waits: the cluster has taken no write for ${SILENCE_MS / 1_000} s; drafty explain says why\n`,
+        );
+      }
+    }, SILENCE_MS);
+    await this.#operation.commit().finally(() => clearTimeout(waiting));
     this.count += this.#pending;
-    this.#wrote(this.#pending);
+    this.#progress.did(this.#pending);
     this.#operation = storeOf(this.#context, this.#space).atomic();
     [this.#pending, this.#bytes] = [0, 0];
   }

@@ -184,9 +184,12 @@ export class LineEditor implements Disposable {
   }
 }
 
-/** Whether a line goes into the history. As in a shell, a space at the start keeps a secret line out. */
+/**
+ * Whether a line goes into the history. As in a shell, a space at the start keeps a secret line out. So does `--token`,
+ * which people type although it is refused.
+ */
 export function isKept(line: string): boolean {
-  return line.trim() !== "" && !line.startsWith(" ");
+  return line.trim() !== "" && !line.startsWith(" ") && !/--token[ =]/.test(line);
 }
 
 function setRaw(terminal: Terminal, isRaw: boolean): void {

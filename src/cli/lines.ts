@@ -27,7 +27,9 @@ export async function* linesOf(
     try {
       return decoder.decode(bytes, { stream: bytes !== undefined });
     } catch {
-      throw new UsageError(`line ${line} has bytes that are no UTF-8; convert the text to UTF-8`);
+      throw new UsageError(
+        `line ${line} has bytes that are no UTF-8; give text in UTF-8, and unpack it if it is compressed`,
+      );
     }
   };
   for await (const chunk of chunks) {

@@ -1,7 +1,7 @@
 /**
  * Keeps the lines that were typed at the prompt. The file has one line for each, the newest last, and is in the folder
  * where programs keep their state. Like the history of a shell, only its owner may read it, and it leaves out lines
- * that begin with a space.
+ * that begin with a space, or that hold a token.
  *
  * If the file cannot be used, the prompt works without a history.
  *

@@ -49,7 +49,7 @@ export class AnswerIo implements CliIo {
   }
 
   stream(): AsyncIterable<Uint8Array> {
-    return ReadableStream.from([]);
+    throw new UsageError("standard input is where the commands come from; name a file");
   }
 
   ask(): undefined {

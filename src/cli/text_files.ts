@@ -117,6 +117,10 @@ async function attempt<Result>(path: string, run: () => Promise<Result>): Promis
   try {
     return await run();
   } catch (error) {
-    throw new IoError(`cannot write ${path}`, error, "name a file in a folder that can be written to");
+    const isFull = error instanceof Error && /No space left|quota exceeded/i.test(error.message);
+    const hint = isFull
+      ? "name a file on a disk with more room"
+      : "name a file in a folder that can be written to";
+    throw new IoError(`cannot write ${path}`, error, hint);
   }
 }

@@ -14,7 +14,7 @@ import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "./options.ts";
 import { isPage, type PageQueue } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
-import { type Call, type CallUser, Pursuit, type Shared } from "./pursuit.ts";
+import { type Call, type CallUser, closed, Pursuit, type Shared } from "./pursuit.ts";
 import { PutGroup } from "./put_group.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { Troubles } from "./troubles.ts";
@@ -87,6 +87,12 @@ export class Caller {
       failed: (error) => pages.end({ error }),
     };
     this.#pursuit({ request, limits, user, pages }).begin(server ?? this.#serverToBeginWith(request));
+  }
+
+  /** Throws if the caller has given up on a call, or has closed the client. */
+  throwIfOver({ signal }: CallLimits): void {
+    signal?.throwIfAborted();
+    if (this.#shared.servers.isClosed) throw closed();
   }
 
   /** The next request for the leader goes to this server first. */

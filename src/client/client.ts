@@ -370,7 +370,11 @@ export class DraftyClient {
     limits.signal?.addEventListener("abort", abort);
     try {
       this.#caller.stream(request, limits, queue, serverNumber);
-      yield* queue.walk();
+      for await (const page of queue.walk()) {
+        // The whole answer may be here already, and take its reader many seconds more.
+        this.#caller.throwIfOver(limits);
+        yield page;
+      }
     } finally {
       limits.signal?.removeEventListener("abort", abort);
     }

@@ -201,7 +201,7 @@ function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
   return deadlineMs - timeoutMs;
 }
 
-function closed(): ClientClosedError {
+export function closed(): ClientClosedError {
   return new ClientClosedError("the client was closed");
 }
 

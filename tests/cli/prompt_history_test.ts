@@ -37,7 +37,9 @@ function modeOf(path: string): number {
 historyTest("what was typed comes back the next time, and only its owner can read it", (folder) => {
   const path = `${folder}/state/drafty/history`;
   const history = new PromptHistory(path);
-  for (const line of ["get a", " put password secret", "", "get b"]) history.add(line);
+  for (const line of ["get a", " put password secret", "get a --token secret", "", "get b"]) {
+    history.add(line);
+  }
   assertEquals(new PromptHistory(path).lines, ["get b", "get a"]);
   assertEquals([modeOf(path), modeOf(`${folder}/state/drafty`)], [0o600, 0o700]);
   Deno.chmodSync(path, 0o644);

@@ -91,11 +91,48 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   Deno.symlinkSync(file, `${fixture.folder}/link`);
   assertEquals((await fixture.run("export", "--everything", "link")).code, 0);
   const lines = Deno.readTextFileSync(file).trimEnd().split("\n");
-  for (const [count, code] of [[1, 6], [2, 6], [3, 0]]) {
+  for (const [count, code] of [[0, 6], [1, 6], [2, 6], [3, 0]]) {
     Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
     assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
   }
+  const slip = await fixture.run("export", "--db", "shpo", file);
+  assertEquals([slip.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
+  assertMatch(slip.err, /no such database; did you mean shop\?/);
   await fixture.run("delete", '["stock"]', "--db", "shop");
+});
+
+processTest(
+  "an import leaves out a pair whose time is up, and so keeps what its key has now",
+  async (fixture) => {
+    Deno.writeTextFileSync(
+      `${fixture.folder}/old.jsonl`,
+      '{"key":"e","value":"old","expires_at":"2001-01-01"}',
+    );
+    await fixture.client.put("e", "live");
+    const { out } = await fixture.run("import", "old.jsonl");
+    assertEquals(out, "imported 0 pairs, and left out 1 whose time is up\n");
+    assertEquals((await fixture.run("get", "e")).out, "live\n");
+    await fixture.client.delete("e");
+  },
+);
+
+processTest("an import that is interrupted says that it has written something", async (fixture) => {
+  await new Deno.Command("mkfifo", { args: [`${fixture.folder}/pipe`] }).output();
+  const importing = fixture.begin("import", "pipe");
+  using pipe = await Deno.open(`${fixture.folder}/pipe`, { write: true });
+  // Each other database ends a write, and the second write begins when the first is counted.
+  const lines = [
+    '{"key":"i","value":"v"}',
+    ...["j", "k"].map((db) => `{"db":"${db}","key":["i"],"value":"v"}`),
+  ];
+  await pipe.write(new TextEncoder().encode(`${lines.join("\n")}\n`));
+  while ((await fixture.run("get", '["i"]', "--db", "j")).code !== 0);
+  importing.kill("SIGINT");
+  const { code, stderr } = await importing.output();
+  assertEquals(code, 130);
+  assertMatch(new TextDecoder().decode(stderr), /the import ends after [12] pairs? or a few more; they stay/);
+  await fixture.client.delete("i");
+  await fixture.run("delete", '["i"]', "--db", "j");
 });
 
 processTest("an import names the line that it cannot take, and what it has imported", async (fixture) => {

@@ -3,7 +3,15 @@
  */
 import { assert, assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../packraft/mod.ts";
-import { connect, DraftyStore, RefusedError, RequestError, type Selector } from "../../src/client/mod.ts";
+import {
+  ClientClosedError,
+  connect,
+  DraftyClient,
+  DraftyStore,
+  RefusedError,
+  RequestError,
+  type Selector,
+} from "../../src/client/mod.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
@@ -299,3 +307,18 @@ Deno.test("what is no address is refused before anything is sent", async () => {
   const error = await assertRejects(() => connect("127.0.0.1:1", { timeoutMs: 50 }));
   assertInstanceOf(error, Error);
 });
+
+storeTest(
+  "a long answer that has come whole is read no further after its client was closed",
+  async (client, cluster) => {
+    const page = { type: "QueryResponse", appliedIndex: 1, isAgeKnown: true, ageMs: 0, answers: [] } as const;
+    cluster.intercept = ({ type }) =>
+      type === "QueryRequest" ? [{ ...page, more: true }, { ...page, more: false }] : undefined;
+    using reader = new DraftyClient({ servers: cluster.nodes.map(({ address }) => address) });
+    const pages = reader.answers("all");
+    await pages.next();
+    await Promise.all([reader.ping(), client.put("a", "x")]); // the second page has come by now
+    reader.close();
+    await assertRejects(() => pages.next(), ClientClosedError);
+  },
+);
