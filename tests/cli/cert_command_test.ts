@@ -1,5 +1,6 @@
 /** `drafty cert` as a person uses it, and whether a node takes what it makes. */
 import { X509Certificate } from "node:crypto";
+import * as x509 from "@peculiar/x509";
 import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
@@ -166,4 +167,28 @@ certTest("drafty cert says what is wrong with what was typed", async (dir) => {
   assertStringIncludes(await errorOf("client", "../x"), "is no name");
   assertStringIncludes(await errorOf("node", "9"), "say where others find it: --host");
   assertStringIncludes(await errorOf("init", "--days", "0"), "give 1 to 36500");
+});
+
+certTest("a node refuses a key that TLS cannot use, before it opens a port with it", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  await run("cert", "node", "1", "--dir", dir);
+  const files = nodeFiles(dir);
+  const weak = await crypto.subtle.generateKey(
+    {
+      name: "RSASSA-PKCS1-v1_5",
+      hash: "SHA-256",
+      modulusLength: 1_024,
+      publicExponent: Uint8Array.of(1, 0, 1),
+    },
+    true,
+    ["sign", "verify"],
+  );
+  const { extensions } = new x509.X509Certificate(Deno.readTextFileSync(files.cert));
+  const made = await x509.X509CertificateGenerator.createSelfSigned({
+    name: "CN=weak",
+    keys: weak,
+    extensions,
+  });
+  Deno.writeTextFileSync(files.cert, made.toString("pem"));
+  assertThrows(() => readCredentials(files, NODE_1, Date.now()), DraftyError, "RSA with at least 2048 bits");
 });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { X509Certificate } from "node:crypto";
+import type { KeyObject, X509Certificate } from "node:crypto";
 import {
   type CertifiedName,
   DraftyError,
@@ -16,6 +16,9 @@ import { readPrivateText } from "./private_files.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { createPrivateKey, X509Certificate: Certificate } = await import("node:crypto");
+
+const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
+const LEAST_RSA_BITS = 2_048;
 
 /** The paths of the files. */
 export interface CredentialPaths {
@@ -81,7 +84,15 @@ function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): s
   if (Date.parse(own.validFrom) > nowMs) {
     return `the certificate begins on ${own.validFrom} only; is the clock of this machine right?`;
   }
-  return undefined;
+  if (isUsable(own.publicKey)) return undefined;
+  return "the key of the certificate is of a kind that TLS cannot use here; give one of P-256, P-384, P-521, Ed25519, " +
+    `or RSA with at least ${LEAST_RSA_BITS} bits and without PSS`;
+}
+
+/** Deno takes some other keys at first, and fails only when it opens the port for HTTPS. */
+function isUsable({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
+  if (type === "rsa") return (details?.modulusLength ?? 0) >= LEAST_RSA_BITS;
+  return type === "ed25519" || (type === "ec" && CURVES.includes(details?.namedCurve ?? ""));
 }
 
 /** @throws {CredentialsError} if there is none */

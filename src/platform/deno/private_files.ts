@@ -71,19 +71,35 @@ function infoOf(path: string): Deno.FileInfo | undefined {
   }
 }
 
-/** Calls `changed` each time that one of the files is another one, or has another content. Returns how to end that. */
-export function followFiles(paths: readonly string[], changed: () => void): () => void {
+/**
+ * Calls `use` each time that one of the files is another one, or has another content. Returns how to end that.
+ *
+ * If `use` throws, it is called again at each look: the cause may pass, as a lack of descriptors does, and a token that
+ * was taken back must not count for ever. `failed` hears of it once for each content.
+ */
+export function followFiles(
+  paths: readonly string[],
+  use: () => void,
+  failed: (why: string) => void,
+  lookMs: number = LOOK_MS,
+): () => void {
   let known = paths.map(stateOf).join();
   let seen = known;
+  let told: string | undefined;
   const timer = setInterval(() => {
     const now = paths.map(stateOf).join();
     // One that still changes is being written, and half of it could look like a whole one.
     const isSettled = now === seen;
     seen = now;
     if (!isSettled || now === known) return;
-    known = now;
-    changed();
-  }, LOOK_MS);
+    try {
+      use();
+      known = now;
+    } catch (error) {
+      if (told !== now) failed(error instanceof Error ? error.message : String(error));
+      told = now;
+    }
+  }, lookMs);
   // A program that has nothing else to do may end.
   Deno.unrefTimer(timer);
   return () => clearInterval(timer);

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { DraftyError } from "../../../packraft/mod.ts";
 import type { NodeCertificate, TlsConfig } from "../../node/mod.ts";
 import { type Open, openWithoutTls } from "./connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
@@ -38,7 +37,12 @@ export class TlsDoor implements NodeCertificate {
     this.#options = options;
     this.#paths = pathsOf(options.tls, options.node);
     this.#identity = new TlsIdentity(this.#read());
-    this.#stopFollowing = followFiles(Object.values(this.#paths), () => this.#renew());
+    this.#stopFollowing = followFiles(
+      Object.values(this.#paths),
+      () => this.#renew(),
+      (why) =>
+        options.tell(`goes on with the certificate that it had, as it cannot use the new files: ${why}`),
+    );
     this.#timers = [
       setInterval(() => this.#remind(), DAY_MS),
       setInterval(() => this.#identity.proven.closeEnded(Date.now()), CHECK_MS),
@@ -82,16 +86,8 @@ export class TlsDoor implements NodeCertificate {
 
   /** Uses the files anew. Wrong ones change nothing: one of them may have been replaced, and the other not yet. */
   #renew(): void {
-    const { tell } = this.#options;
-    try {
-      this.#identity.renew(this.#read());
-    } catch (error) {
-      if (!(error instanceof DraftyError)) throw error;
-      return tell(
-        `goes on with the certificate that it had, as it cannot use the new files: ${error.message}`,
-      );
-    }
-    tell(`uses its new certificate, which ends on ${dateOf(this.endsMs)}`);
+    this.#identity.renew(this.#read());
+    this.#options.tell(`uses its new certificate, which ends on ${dateOf(this.endsMs)}`);
     for (const changed of this.#listeners) changed();
   }
 

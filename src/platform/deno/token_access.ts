@@ -29,16 +29,16 @@ export async function followedAccess(
   const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
   const read = () => parseTokenFile(readPrivateText(path), path);
   const access = new AccessPolicy({ grants: read(), sha256 });
-  const stop = followFiles([path], () => {
-    try {
+  const stop = followFiles(
+    [path],
+    () => {
       const grants = read();
       access.replace(grants);
       tell(`has read ${path} again: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`);
-    } catch (error) {
-      // To forget all tokens because of a slip would end the service for everybody.
-      const why = error instanceof Error ? error.message : String(error);
-      tell(`goes on with the tokens of before, for the new ones cannot be used: ${why}`, { level: "warn" });
-    }
-  });
+    },
+    // To forget all tokens because of a slip would end the service for everybody.
+    (why) =>
+      tell(`goes on with the tokens of before, for the new ones cannot be used: ${why}`, { level: "warn" }),
+  );
   return { access, stop };
 }
