@@ -45,7 +45,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
       const database = given.values.get("db") ?? DEFAULT_DATABASE;
       for await (const pair of denoKvPairs(path)) await batch.add(database, pair, path);
       await batch.flush();
-      return tellImported(context, batch, 0);
+      return tellImported(context, batch);
     }
     return await importLines(context, path, batch, progress);
   } catch (error) {
@@ -63,7 +63,7 @@ async function importLines(
   const { io, given } = context;
   const database = given.values.get("db");
   const source = path === "-" ? "the input" : path;
-  let [line, expected, count, leased, spacesAfter] = [0, 0, 0, 0, 0];
+  let [line, expected, count, spacesAfter] = [0, 0, 0, 0];
   try {
     for await (const text of linesOf(chunksOf(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })) {
       const where = `line ${++line}`;
@@ -76,8 +76,7 @@ async function importLines(
         progress.expect(pairs);
         continue;
       }
-      if (pair.leased === true) leased++;
-      else await batch.addJson(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
+      await batch.addJson(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
       count++;
     }
   } catch (error) {
@@ -101,7 +100,7 @@ async function importLines(
       `${source} ends after ${lack}: what it has is imported; look for the whole file`,
     );
   }
-  return tellImported(context, batch, leased);
+  return tellImported(context, batch);
 }
 
 /** How many pairs the first line of a space announces. */
@@ -113,18 +112,10 @@ function pairCountIn(header: unknown, where: string): number {
   );
 }
 
-function tellImported(
-  { io, isJson }: ActionContext,
-  { count: pairs, expired }: Batch,
-  leased: number,
-): number {
-  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leased + expired }));
+function tellImported({ io, isJson }: ActionContext, { count: pairs, leftOut }: Batch): number {
+  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leftOut.values().reduce((a, b) => a + b, 0) }));
   else {
-    const leftOut = [
-      ...(leased === 0 ? [] : [`${leased} that went with a lease`]),
-      ...(expired === 0 ? [] : [`${expired} whose time is up`]),
-    ];
-    const rest = leftOut.length === 0 ? "" : `, and left out ${leftOut.join(" and ")}`;
+    const rest = [...leftOut].map(([which, count]) => `, and left out ${count} ${which}`).join("");
     io.out(`imported ${counted(pairs, "pair")}${rest}\n`);
   }
   return EXIT_CODES.done;
@@ -140,8 +131,8 @@ class Batch {
   #bytes = 0;
   /** How many pairs were written. */
   count = 0;
-  /** How many were left out because their time is up. To set one would delete what its key has now. */
-  expired = 0;
+  /** How many were not, by the words for the reason. */
+  readonly leftOut = new Map<string, number>();
 
   constructor(context: ActionContext, progress: Progress) {
     this.#context = context;
@@ -149,19 +140,20 @@ class Batch {
     this.#operation = storeOf(context).atomic();
   }
 
-  addJson(pair: JsonObject, database: string, where: string): Promise<void> {
+  async addJson(pair: JsonObject, database: string, where: string): Promise<void> {
+    if (pair.leased === true) return this.#leaveOut("that went with a lease");
+    if (Object.hasOwn(Object(pair.key), "no_tuple")) return this.#leaveOut("whose key is no tuple");
     const { space, bytes: key } = keyOfJson(pair.key, database, where);
     const lifetime = lifetimeOfJson(pair, where);
     if (lifetime.expiresAt !== undefined && lifetime.ttlMs !== undefined) {
       throw new UsageError(`${where} has expires_at and ttl_ms; give one of them`);
     }
-    return this.add(space, { key, value: valueOfJson(pair, where), lifetime }, where);
+    await this.add(space, { key, value: valueOfJson(pair, where), lifetime }, where);
   }
 
   async add(space: string, { key, value, lifetime }: ImportedPair, where: string): Promise<void> {
-    if (lifetime.expiresAt !== undefined && Number(lifetime.expiresAt) <= Date.now()) {
-      return void this.expired++;
-    }
+    // To set it would delete what its key has now.
+    if (Number(lifetime.expiresAt) <= Date.now()) return this.#leaveOut("whose time is up");
     const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
     const isFull = this.#pending === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
     if (space !== this.#space || isFull) {
@@ -193,5 +185,9 @@ class Batch {
     this.#progress.did(this.#pending);
     this.#operation = storeOf(this.#context, this.#space).atomic();
     [this.#pending, this.#bytes] = [0, 0];
+  }
+
+  #leaveOut(which: string): void {
+    this.leftOut.set(which, (this.leftOut.get(which) ?? 0) + 1);
   }
 }

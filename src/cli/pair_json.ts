@@ -10,7 +10,7 @@
  * ```
  *
  * `expires_at` and `ttl_ms` say when a pair ends. `leased` is true for a pair with a lease. `import` skips such pairs,
- * because a file cannot keep a lease alive.
+ * because a file cannot keep a lease alive. It also skips a key `{"no_tuple":"7701"}`, which no client could read.
  *
  * @module
  */

@@ -5,7 +5,7 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
-import { decodeTupleKey, encodeTupleKey, type KeyPart } from "../client/mod.ts";
+import { encodeTupleKey, type KeyPart, tupleIn } from "../encodings/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
@@ -60,7 +60,7 @@ export function typedBytes({ flags }: Pick<Arguments, "flags">, word: string): U
 
 /** A key in the form in which people can type it. */
 export function keyText(space: string, key: Uint8Array): string {
-  return space === "" ? lineOf(key) : jsonText(decodeTupleKey(key).map(jsonOfPart));
+  return space === "" ? lineOf(key) : jsonText(jsonOfKey(space, key));
 }
 
 /** A part of a key as JSON. What JSON cannot express becomes an object with one member. */
@@ -104,7 +104,7 @@ export function partOf(part: unknown, where: string): KeyPart {
   );
 }
 
-/** A key for programs: text, `{"hex":...}`, or an array. */
+/** A key for programs: text, `{"hex":...}`, or an array. One odd key in a database must not end a backup. */
 export function jsonOfKey(space: string, key: Uint8Array): unknown {
-  return space === "" ? jsonOf(key) : decodeTupleKey(key).map(jsonOfPart);
+  return space === "" ? jsonOf(key) : tupleIn(key)?.map(jsonOfPart) ?? { no_tuple: key.toHex() };
 }

@@ -4,7 +4,14 @@
  *
  * @module
  */
-export { decodeTupleKey, encodeTupleKey, type KeyPart, prefixRangeOf, type TupleKey } from "./tuple_key.ts";
+export {
+  decodeTupleKey,
+  encodeTupleKey,
+  type KeyPart,
+  prefixRangeOf,
+  tupleIn,
+  type TupleKey,
+} from "./tuple_key.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
 export { decodeV8 } from "./v8_reader.ts";

@@ -54,6 +54,15 @@ export function decodeTupleKey(bytes: Uint8Array): KeyPart[] {
   return parts;
 }
 
+/** The same; undefined if the bytes are no tuple. The store takes any bytes for a key, and a client may send such. */
+export function tupleIn(bytes: Uint8Array): KeyPart[] | undefined {
+  try {
+    return decodeTupleKey(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
 /** The range of all longer keys that begin with the parts of `prefix`: from `from` on and before `before`. */
 export function prefixRangeOf(
   prefix: Uint8Array,

@@ -49,3 +49,7 @@ Deno.test("what is no key is refused with what would be one", () => {
   }
   assertThrows(() => typedKeys(given(), ["a", '["a"]']), UsageError, "in different places");
 });
+
+Deno.test("a key in a database that is no tuple is shown as its bytes", () => {
+  assertEquals(keyText("default", Uint8Array.of(0x77, 1)), '{"no_tuple":"7701"}');
+});

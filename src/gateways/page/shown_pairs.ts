@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { decodeTupleKey, type EncodedValue, Entry } from "../../client/mod.ts";
+import { type EncodedValue, Entry } from "../../client/mod.ts";
+import { tupleIn } from "../../encodings/mod.ts";
 import { textOf } from "../../explanation/json.ts";
 import { showableData } from "../../explanation/showable_data.ts";
 
@@ -31,7 +32,8 @@ export function shownPair(space: string, entry: Entry): ShownPair {
 }
 
 export function shownKey(space: string, key: Uint8Array): string {
-  return space === "" ? shownBytes(key) : shownData(decodeTupleKey(key));
+  const tuple = space === "" ? undefined : tupleIn(key);
+  return tuple === undefined ? shownBytes(key) : shownData(tuple);
 }
 
 export function shownValue({ value, encoding }: EncodedValue): string {
