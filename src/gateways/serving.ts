@@ -173,6 +173,7 @@ async function openDoor(
       limits,
       onTrouble: (kind, what) => trouble.say(kind, what),
       certificate,
+      isKnown: (request, peerHost) => callers.identityOf(request, peerHost) !== undefined,
     });
     const stopRenewing = certificate?.onChange(() => door.renew());
     const giveUp = () => {
@@ -195,7 +196,7 @@ function routesTo({ address }: RunningNode, node: number, platform: ClientPlatfo
   const self = { node, address: { host: address.host, port: address.clientPort } };
   const asking = { timeoutMs: MAX_WAIT_MS, platform };
   return [
-    ...healthRoutes(() => reportOf(self, asking)),
+    ...healthRoutes(() => reportOf(self, asking), () => platform.now()),
     ...fewAtOnce(MAX_STATUS_VISITS, [
       statusRoute((token) =>
         clusterStatuses([self], { ...asking, ...(token === undefined ? {} : { token }) })

@@ -144,11 +144,11 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     this.#close(quietest, "crowded", `more than ${this.#maxConnections} connections (limits.${setting})`);
   }
 
-  /** Of the connections from an address, or of all, the one that has been silent for longest and waits for nothing. */
+  /** Of the connections from an address, or of all, the one that matters least and waits for nothing. */
   #quietestOf(address: string | undefined): Connection | undefined {
     let quietest: Connection | undefined;
     for (const connection of this.#connections) {
-      if (quietest !== undefined && connection.heardMs >= quietest.heardMs) continue;
+      if (quietest !== undefined && !mattersLess(connection, quietest)) continue;
       if (address !== undefined && networkOf(connection.stream.remoteHost) !== address) continue;
       if (!connection.isOwedAnAnswer()) quietest = connection;
     }
@@ -271,9 +271,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     return { kind: "idle", leftMs, detail: `silent for ${Math.round((nowMs - heardMs) / 1000)} s` };
   }
 
-  /** Closes a connection whose answers are watched by somebody else. */
-  closeAsStalled(connection: Connection, detail: string): void {
-    if (this.#connections.has(connection)) this.#close(connection, "stalled", detail);
+  /** Closes a connection for a cause that somebody else has noticed. */
+  closeAs(kind: CloseKind, connection: Connection, detail: string): void {
+    if (this.#connections.has(connection)) this.#close(connection, kind, detail);
   }
 
   #close(connection: Connection, kind: CloseKind, detail: string): void {
@@ -282,4 +282,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     connection.close();
     this.#options.onClosed(kind, connection.luid, detail);
   }
+}
+
+/** A stranger matters less than a client, and else the one that has been silent for longer. */
+function mattersLess(one: TrackedConnection, other: TrackedConnection): boolean {
+  return one.isStranger() === other.isStranger() ? one.heardMs < other.heardMs : one.isStranger();
 }

@@ -41,6 +41,10 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
     this.heardMs = now();
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** Closes the connection, whatever is under way. */
   close(): void {
     if (this.#isClosed) return;
@@ -92,6 +96,11 @@ export class TrackedConnection<Stream extends ClosableStream = ClosableStream> {
   /** Whether what has come so far was accepted. */
   isWelcome(): boolean {
     return true;
+  }
+
+  /** Whether it has spoken, and has not shown who it is. Where there are too many connections, such go first. */
+  isStranger(): boolean {
+    return false;
   }
 
   /** Whether the connection waits for this node, and not the node for it. */

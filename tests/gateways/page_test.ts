@@ -60,3 +60,18 @@ testOnLoopback(
     await Deno.remove(tokensFile);
   },
 );
+
+testOnLoopback("an action whose wish never comes gives up its place", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  using connection = await Deno.connect({
+    hostname: "127.0.0.1",
+    port: cluster.config.nodes[0]?.httpPort ?? 0,
+  });
+  const head =
+    "POST /page/transfer HTTP/1.1\r\nHost: localhost\r\nx-drafty-page: yes\r\ncontent-length: 9\r\n\r\n";
+  await connection.write(new TextEncoder().encode(head));
+  const answer = new Uint8Array(1_000);
+  await connection.read(answer);
+  assertMatch(new TextDecoder().decode(answer), /^HTTP\/1.1 400/);
+});

@@ -15,6 +15,8 @@ import { acceptAll } from "../../platform/deno/accepting_port.ts";
 import { ListenError } from "../../platform/deno/listen.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import type { Exchange } from "./exchange.ts";
+import { Handshakes } from "./handshakes.ts";
+import { StrangerBudget } from "./stranger_budget.ts";
 
 type Handler = (
   request: Request,
@@ -46,6 +48,8 @@ export interface HttpConnectionsOptions {
   readonly certificate?: { readonly cert: string; readonly key: string } | undefined;
   readonly limits: Limits;
   readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
+  /** Whether a request is from somebody whom the cluster knows. */
+  readonly isKnown: (request: Request, peerHost: string) => boolean;
   /** Called for each connection that is closed, and each that cannot be accepted. Equal kinds have the same cause. */
   readonly onTrouble: (kind: string, what: string) => void;
 }
@@ -58,6 +62,8 @@ export class HttpConnections {
   #isClosed = false;
   #renewal = Promise.resolve();
   readonly #table: ConnectionTable<HttpConnection>;
+  readonly #handshakes: Handshakes;
+  readonly #strangers = new StrangerBudget<HttpConnection>(() => performance.now());
   #count = 0;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
@@ -65,6 +71,10 @@ export class HttpConnections {
     const { limits, onTrouble } = options;
     this.#options = options;
     this.#listener = this.#open(options.port);
+    this.#handshakes = new Handshakes(
+      limits.httpConnections,
+      (what) => onTrouble("handshakes", `http port: ${what}`),
+    );
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "http_connections"),
       maxIncompleteBytes: Infinity, // bodies have a limit of their own
@@ -86,8 +96,9 @@ export class HttpConnections {
   }
 
   #acceptAll(): Promise<void> {
+    const listener = this.#listener;
     return acceptAll<Deno.Conn>(
-      this.#listener,
+      { accept: () => this.#handshakes.whenRoom().then<Deno.Conn>(() => listener.accept()) },
       (connection) => this.#handleConnection(connection),
       ({ message, isShortage }) => {
         this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
@@ -131,41 +142,83 @@ export class HttpConnections {
   async shutdown(): Promise<void> {
     this.#isClosed = true;
     closeQuietly(this.#listener);
+    this.#handshakes.close();
     await Promise.all([...this.#table].map((connection) => connection.shutdown()));
   }
 
   /** Closes all connections, whatever is under way. */
   close(): void {
     closeQuietly(this.#listener);
+    this.#handshakes.close();
     this.#table.closeAll();
   }
 
-  #handleConnection(socket: Deno.Conn): void {
+  #handleConnection(socket: Deno.Conn | Deno.TlsConn): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
-    const { handler } = this.#options;
-    const line = { closeAsStalled: (why: string) => this.#table.closeAsStalled(connection, why) };
+    this.#table.add(connection);
+    const begin = (isSound: boolean) => {
+      if (isSound && !connection.isClosed) return this.#serveOn(connection, socket);
+      closeQuietly(socket);
+      this.#table.delete(connection);
+    };
+    if ("handshake" in socket) this.#handshakes.begin(socket, begin);
+    else begin(true);
+  }
+
+  #serveOn(connection: HttpConnection, socket: Deno.Conn): void {
+    const { handler, isKnown } = this.#options;
+    const line = { closeAsStalled: (why: string) => this.#table.closeAs("stalled", connection, why) };
     connection.server = this.#serve(
       socket,
       connection.stream.signal,
       (request, info) => {
+        const peerHost = info.remoteAddr.hostname;
         connection.heard(true, 0);
+        connection.isKnown ||= isKnown(request, peerHost);
+        if (!connection.isKnown && !this.#strangers.allows(connection)) {
+          this.#table.closeAs("crowded", connection, "too many requests without a token");
+          return new Response(null, { status: 429 });
+        }
         const whenSent = () => info.completed.catch(() => {});
-        return handler(request, { peerHost: info.remoteAddr.hostname, line, whenSent });
+        return connection.owe(handler(request, { peerHost, line, whenSent }));
       },
       () => new Response("internal error\n", { status: 500 }),
       () => {},
     );
     const gone = () => this.#table.delete(connection);
     connection.server.finished.then(gone, gone);
-    this.#table.add(connection);
   }
 }
 
 class HttpConnection extends TrackedConnection<ServedSocket> {
   server: ConnectionServer | undefined;
+  /** Whether one of its requests was from somebody whom the cluster knows. */
+  isKnown = false;
+  #owedCount = 0;
+  readonly #answered = () => {
+    this.#owedCount--;
+    this.tookAll();
+  };
 
   constructor(luid: string, socket: Deno.Conn) {
     super(luid, new ServedSocket(socket), () => performance.now());
+  }
+
+  /** Keeps the connection until the answer is there. A client sends again a write whose answer was lost. */
+  owe(answer: Response | Promise<Response>): Response | Promise<Response> {
+    if (answer instanceof Promise) {
+      this.#owedCount++;
+      answer.then(this.#answered, this.#answered);
+    }
+    return answer;
+  }
+
+  override isOwedAnAnswer(): boolean {
+    return this.isKnown && this.#owedCount > 0;
+  }
+
+  override isStranger(): boolean {
+    return this.hasSpoken && !this.isKnown;
   }
 
   async shutdown(): Promise<void> {

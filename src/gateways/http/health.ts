@@ -11,8 +11,20 @@ import type { NodeReport } from "../../explanation/cluster_reports.ts";
 import { unreadinessOf } from "../../explanation/readiness.ts";
 import { type Route, sentence } from "./route.ts";
 
+/** So long all who ask get the same report. Anybody may ask, and a thousand reports at once cost a leader its place. */
+const SHARED_MS = 50;
+
 /** @param ownReport asks the node itself; undefined if it does not answer in time */
-export function healthRoutes(ownReport: () => Promise<NodeReport | undefined>): readonly Route[] {
+export function healthRoutes(
+  ownReport: () => Promise<NodeReport | undefined>,
+  now: () => number,
+): readonly Route[] {
+  let last: { readonly report: Promise<NodeReport | undefined>; readonly endsMs: number } | undefined;
+  const sharedReport = () => {
+    const nowMs = now();
+    if (last === undefined || last.endsMs <= nowMs) last = { report: ownReport(), endsMs: nowMs + SHARED_MS };
+    return last.report;
+  };
   return [
     { path: "/healthz", method: "GET", audience: "anybody", answer: () => sentence(200, "ok") },
     {
@@ -20,7 +32,7 @@ export function healthRoutes(ownReport: () => Promise<NodeReport | undefined>): 
       method: "GET",
       audience: "anybody",
       async answer() {
-        const report = await ownReport();
+        const report = await sharedReport();
         const obstacle = report === undefined
           ? "the node is too busy to say how it is, or ends"
           : unreadinessOf(report);

@@ -23,7 +23,7 @@ export interface HttpService {
 /** The address to listen at. By default the limits are those of a configuration that says nothing of them. */
 export type HttpListenerOptions =
   & Pick<HttpConnectionsOptions, "hostname" | "port">
-  & Partial<Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate">>;
+  & Partial<Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate" | "isKnown">>;
 
 export class HttpListener {
   /** The port that was opened. */
@@ -38,6 +38,7 @@ export class HttpListener {
     this.#connections = new HttpConnections({
       limits: DEFAULT_LIMITS,
       onTrouble: () => {},
+      isKnown: () => true,
       ...options,
       handler: (request, exchange) => service.answer(request, exchange),
     });

@@ -9,7 +9,7 @@
  */
 import { type DraftyClient, nameOf } from "../../client/mod.ts";
 import type { Route, Visit } from "../http/mod.ts";
-import { BadQuestion, clientFor, routeFor, type Way } from "./visitor.ts";
+import { BadQuestion, clientFor, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
 
 const HEADER = "x-drafty-page";
 const MAX_BYTES = 4_096;
@@ -19,7 +19,7 @@ type Wish = Readonly<Record<string, unknown>>;
 export function actionRoutes(way: Way): readonly Route[] {
   const action = (name: string, act: (client: DraftyClient, wish: Wish, visit: Visit) => Promise<string>) =>
     routeFor(way, { path: `/page/${name}`, method: "POST", audience: "admin" }, async (client, visit) => {
-      return { done: await act(client, await wishOf(visit), visit) };
+      return { done: await act(client, await wishOf(visit, way), visit) };
     });
   return [
     action("transfer", async (client, wish) => {
@@ -49,17 +49,16 @@ export function actionRoutes(way: Way): readonly Route[] {
   ];
 }
 
-async function wishOf({ request }: Visit): Promise<Wish> {
+async function wishOf({ request }: Visit, { platform }: Way): Promise<Wish> {
   if (request.headers.get(HEADER) !== "yes") throw new BadQuestion(`the header ${HEADER} is missing`);
   const length = Number(request.headers.get("content-length") ?? Infinity);
   if (!(length <= MAX_BYTES)) throw new BadQuestion(`a wish has at most ${MAX_BYTES} bytes`);
-  try {
-    const wish = await request.json();
-    if (typeof wish === "object" && wish !== null) return wish;
-  } catch {
-    // said below
-  }
-  throw new BadQuestion("a wish is an object of JSON");
+  // Few actions run at once. Whoever holds back a body would keep out all others, also after losing the token.
+  const late = Promise.withResolvers<undefined>();
+  const cancel = platform.after(TIMEOUT_MS, () => late.resolve(undefined));
+  const wish = await Promise.race([request.json().catch(() => undefined), late.promise]).finally(cancel);
+  if (typeof wish === "object" && wish !== null) return wish;
+  throw new BadQuestion(`a wish is an object of JSON, and comes within ${TIMEOUT_MS / 1_000} s`);
 }
 
 function numberIn(wish: Wish, name: string): number {

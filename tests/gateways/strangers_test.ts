@@ -1,0 +1,105 @@
+/** What those without a token can do to the port for HTTP, and to the clients beside them. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { healthRoutes } from "../../src/gateways/http/health.ts";
+import { HttpListener } from "../../src/gateways/http/mod.ts";
+import { StrangerBudget } from "../../src/gateways/http/stranger_budget.ts";
+import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
+import { certified, CLUSTER, HOME } from "../platform/deno/certificates.ts";
+
+const HELLO = { answer: () => new Response("hello"), close: () => {} };
+const isKnown = (request: Request) => request.headers.has("authorization");
+
+async function ask(port: number, path: string, headers = ""): Promise<Deno.Conn> {
+  const connection = await Deno.connect({ hostname: HOST, port });
+  await connection.write(
+    new TextEncoder().encode(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n${headers}\r\n`),
+  );
+  return connection;
+}
+
+/** What comes next; nothing if the connection is closed. */
+async function next(connection: Deno.Conn): Promise<string> {
+  const buffer = new Uint8Array(1_000);
+  return new TextDecoder().decode(buffer.subarray(0, await connection.read(buffer).catch(() => 0) ?? 0));
+}
+
+testOnLoopback("a client that waits for its answer stays, and strangers go before clients", async () => {
+  const slow = Promise.withResolvers<Response>();
+  const begun = Promise.withResolvers<void>();
+  const service = {
+    ...HELLO,
+    answer(request: Request) {
+      if (!request.url.endsWith("/slow")) return HELLO.answer();
+      begun.resolve();
+      return slow.promise;
+    },
+  };
+  const limits = { ...DEFAULT_LIMITS, connectionsPerAddress: 3 };
+  const listener = new HttpListener(service, { hostname: HOST, port: 0, limits, isKnown });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => slow.resolve(new Response())));
+  const served = async (headers?: string) => {
+    const connection = stack.use(await ask(listener.port, "/", headers));
+    assertMatch(await next(connection), /^HTTP\/1.1 200/);
+    return connection;
+  };
+  const token = "Authorization: x\r\n";
+  const waiting = stack.use(await ask(listener.port, "/slow", token));
+  await begun.promise;
+  const idle = await served(token);
+  const stranger = await served();
+  await served(token);
+  assertEquals(await next(stranger), "");
+  await served(token);
+  assertEquals(await next(idle), "");
+  slow.resolve(new Response("done"));
+  assertMatch(await next(waiting), /^HTTP\/1.1 200/);
+});
+
+testOnLoopback(
+  "handshakes that never end take only so many descriptors, and then the port serves again",
+  async () => {
+    const said: string[] = [];
+    const listener = new HttpListener(HELLO, {
+      hostname: HOST,
+      port: 0,
+      limits: { ...DEFAULT_LIMITS, httpConnections: 2 },
+      certificate: await certified({ cluster: CLUSTER, node: 1 }),
+      onTrouble: (_kind, what) => said.push(what),
+    });
+    await using stack = new AsyncDisposableStack();
+    stack.defer(() => listener.close(() => {}));
+    {
+      using silent = new DisposableStack();
+      for (let i = 0; i < 20; i++) silent.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+      await until(() => listener.counts.accepted >= 8, "the port has accepted some");
+      await pause(100);
+      assertEquals(listener.counts.accepted, 8);
+      assert(said.some((what) => what.includes("accepts nobody while 8 connections")), said.join("\n"));
+    }
+    await until(() => listener.counts.accepted === 20 && listener.counts.open === 0, "all have gone");
+    using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
+    assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
+  },
+);
+
+Deno.test("in a flood of requests without a token, each connection keeps a few, and a second later all", () => {
+  let nowMs = 0;
+  const budget = new StrangerBudget<object>(() => nowMs);
+  const served = (connection: object, count: number) =>
+    Array.from({ length: count }, () => budget.allows(connection)).filter(Boolean).length;
+  const [flood, probe] = [{}, {}];
+  assertEquals([served(flood, 5_000), served(probe, 10)], [1_000, 4]);
+  nowMs = 1_000;
+  assertEquals(served(probe, 10), 10);
+});
+
+Deno.test("those who ask for /readyz at once share one report", async () => {
+  let count = 0;
+  const [, readiness] = healthRoutes(() => Promise.resolve(void count++), () => 0);
+  const visit = { request: new Request("http://localhost/readyz"), path: "/readyz", peerHost: HOST };
+  const exchange = { peerHost: HOST, line: { closeAsStalled() {} }, whenSent: () => Promise.resolve() };
+  for (let i = 0; i < 3; i++) assertEquals((await readiness?.answer(visit, exchange))?.status, 503);
+  assertEquals(count, 1);
+});
