@@ -13,6 +13,7 @@ import { type AnswerBuffers, free } from "./answer_buffers.ts";
 import type { ByteRoom } from "./byte_room.ts";
 import type { Limits } from "../config/limits.ts";
 import type { NewsStream } from "../replica/mod.ts";
+import type { Cluster } from "../replica/strangers.ts";
 import type { LongReaders } from "./long_readers.ts";
 import type { ByteStream, Timers } from "./platform.ts";
 import { Subscriptions } from "./subscriptions.ts";
@@ -64,6 +65,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   keptBytes = 0;
   /** The answer to every request after the client has asked for another cluster. */
   refusal: ClientResponse | undefined;
+  /** The cluster that the client means, for as long as this node does not know its own uid to compare. */
+  unprovenCluster: Cluster | undefined;
   /** Who the client is; undefined while that is not known. */
   #identity: Identity | undefined;
   /** All that it has been: what it began then may still go on. */

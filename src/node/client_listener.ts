@@ -26,6 +26,7 @@ import {
   encryptionRefusalOf,
   notAllowed,
   notNow,
+  refusalWithoutUid,
   tooManyLongAnswers,
 } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
@@ -352,7 +353,8 @@ export class ClientListener {
     client.expectAnswer();
     const { access, pairsOfLease } = this.#options;
     if (message.type === "HelloRequest") this.#greet(client, message);
-    const refusal = client.refusal ?? access.refusalOf(client.identity, message, pairsOfLease);
+    const refusal = client.refusal ?? this.#doubtOf(client, message) ??
+      access.refusalOf(client.identity, message, pairsOfLease);
     if (refusal !== undefined) {
       const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
       if (answer.type === "ErrorResponse") this.refusals.add(answer.code);
@@ -381,8 +383,19 @@ export class ClientListener {
   #greet(client: ClientConnection, hello: ClientRequestOf<"HelloRequest">): void {
     client.refusal = encryptionRefusalOf(client.stream, this.#options.trust) ??
       clusterRefusalOf(hello, this.#options.cluster());
-    const { token } = hello;
+    const { token, clusterId, clusterUid } = hello;
+    client.unprovenCluster = clusterUid === "" ? undefined : { clusterId, clusterUid };
     if (token !== undefined) client.identity = this.#options.access.identify({ token });
+  }
+
+  /** A node with an empty disk may become a part of any cluster, and the connection of a client outlasts that. */
+  #doubtOf(client: ClientConnection, message: ClientRequest): ClientResponse | undefined {
+    if (client.unprovenCluster === undefined) return undefined;
+    const own = this.#options.cluster();
+    if (own.clusterUid === "") return refusalWithoutUid(message);
+    client.refusal = clusterRefusalOf(client.unprovenCluster, own);
+    client.unprovenCluster = undefined;
+    return client.refusal;
   }
 
   /** Closes the connections of clients whose rights were taken back or changed, and with them what they watch. */

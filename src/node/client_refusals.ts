@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientResponse, ErrorResponse, PackraftError } from "../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, ErrorResponse, PackraftError } from "../../packraft/mod.ts";
 import type { AccessRefusal } from "../access/mod.ts";
 import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ByteStream } from "./platform.ts";
@@ -16,6 +16,26 @@ export function clusterRefusalOf(wanted: Cluster, own: Cluster): ClientResponse 
   const message = `this node belongs to ${nameOfCluster(own)}, and ${nameOfCluster(wanted)} is asked for: ` +
     "correct the client's configuration, or start a program anew that has held on to what was here before";
   return refused("otherCluster", message);
+}
+
+/** The requests that are about a node itself, and not about its cluster. */
+const ABOUT_THE_NODE: readonly ClientRequest["type"][] = [
+  "ConsoleRequest",
+  "ExplainRequest",
+  "HelloRequest",
+  "PingRequest",
+  "SightRequest",
+  "StatusRequest",
+];
+const UID_RETRY_MS = 50;
+
+/** The answer for a client that means a certain cluster, while this node cannot tell whether that is its own. */
+export function refusalWithoutUid({ type }: ClientRequest): ClientResponse | undefined {
+  if (ABOUT_THE_NODE.includes(type)) return undefined;
+  return {
+    ...refused("noLeader", "this node does not know yet which cluster it belongs to"),
+    retryAfterMs: UID_RETRY_MS,
+  };
 }
 
 /** The answer to every request on a connection without TLS, if the cluster demands it. */

@@ -35,6 +35,7 @@ class Fixture implements AsyncDisposable {
   readonly #port: number;
   readonly #clients: Deno.TcpConn[] = [];
   answersAtOnce = false;
+  cluster = HOME;
   nowMs = 0;
 
   constructor(access = new AccessPolicy()) {
@@ -50,7 +51,7 @@ class Fixture implements AsyncDisposable {
       shares: memorySharesOf(undefined, 0),
       limits: DEFAULT_LIMITS,
       machine: {},
-      cluster: () => HOME,
+      cluster: () => this.cluster,
       access,
       trust: { clusterId: HOME.clusterId, tls: undefined },
       request: (asker, request) => {
@@ -383,6 +384,33 @@ testOnLoopback(
       access.replace([grant("two", "read")]);
       await readToEnd(client);
     }
+  },
+);
+
+testOnLoopback(
+  "a client that came before the node knew its cluster is served only if it means that one",
+  async () => {
+    await using fixture = new Fixture();
+    fixture.answersAtOnce = true;
+    const members = encodePacket({
+      family: "request",
+      envelope: { transactionId: "1" },
+      message: { type: "MembersRequest" },
+    });
+    const outcomes: string[] = [];
+    for (const wanted of [HOME.clusterUid, "1".repeat(32)]) {
+      fixture.cluster = { ...HOME, clusterUid: "" };
+      const client = await fixture.connect();
+      const before = fixture.asked.length;
+      await client.write(concat([hello("", wanted), members, ping("2")]));
+      await until(() => fixture.asked.length >= before + 2, "the ping has come");
+      fixture.cluster = HOME;
+      await client.write(members);
+      await client.closeWrite();
+      const responses = responsesIn(await readToEnd(client)).toSorted((a, b) => a.id.localeCompare(b.id));
+      outcomes.push(responses.map(({ message }) => "code" in message ? message.code : "served").join());
+    }
+    assertEquals(outcomes, ["served,noLeader,served,served", "served,noLeader,otherCluster,served"]);
   },
 );
 
