@@ -366,7 +366,10 @@ export class DraftyClient {
     serverNumber?: number,
   ): AsyncGenerator<Page, void> {
     const limits = this.#caller.limits(options);
-    const abort = () => queue.end({ error: limits.signal?.reason });
+    const abort = () => {
+      queue.end({ error: limits.signal?.reason });
+      queue.cancel?.(); // the reader may never ask again, and the node would go on sending
+    };
     limits.signal?.addEventListener("abort", abort);
     try {
       this.#caller.stream(request, limits, queue, serverNumber);

@@ -21,6 +21,8 @@ export interface ServersOptions {
 export class Servers {
   readonly #options: ServersOptions;
   readonly #connections = new Map<string, Connection>();
+  /** The connections that serve one request each. */
+  readonly #oneShots = new Set<Connection>();
   /** The connection used last. The next request almost always needs the same. */
   #last: { readonly server: ServerAddress; readonly connection: Connection } | undefined;
   /** The names of the servers that the token may go to. */
@@ -71,14 +73,15 @@ export class Servers {
     const isForNews = request.type === "SubscribeRequest";
     const isOneShot = this.#options.isOneShot || (pages !== undefined && !isForNews);
     const connection = isOneShot ? this.#connect(server) : this.#connectionTo(server);
+    if (isOneShot) this.#oneShots.add(connection);
     try {
-      const settle = isOneShot ? closingFirst(connection, ended) : ended;
+      const settle = isOneShot ? this.#closingFirst(connection, ended) : ended;
       const id = connection.ask(request, limitMs, this.turnMs, settle, onPage, leftMs);
       if (pages !== undefined) {
         pages.cancel = () => isForNews ? connection.unsubscribe(id) : connection.close();
       }
     } catch (error) {
-      if (isOneShot) connection.close();
+      if (this.#oneShots.delete(connection)) connection.close();
       throw error;
     }
   }
@@ -98,10 +101,10 @@ export class Servers {
     });
   }
 
-  /** Closes all connections that are kept. Their requests end without an answer. */
+  /** Closes all connections. Their requests end without an answer. */
   close(): void {
     this.#isClosed = true;
-    for (const connection of this.#connections.values()) connection.close();
+    for (const connection of [...this.#connections.values(), ...this.#oneShots]) connection.close();
     this.#connections.clear();
     this.#last = undefined;
   }
@@ -122,11 +125,12 @@ export class Servers {
     const { platform, attemptTimeoutMs, cluster, token } = this.#options;
     return new Connection(server, platform, attemptTimeoutMs, cluster, token);
   }
-}
 
-function closingFirst(connection: Connection, ended: (outcome: Outcome) => void): (outcome: Outcome) => void {
-  return (outcome) => {
-    connection.close();
-    ended(outcome);
-  };
+  #closingFirst(connection: Connection, ended: (outcome: Outcome) => void): (outcome: Outcome) => void {
+    return (outcome) => {
+      this.#oneShots.delete(connection);
+      connection.close();
+      ended(outcome);
+    };
+  }
 }

@@ -8,10 +8,12 @@ import {
   connect,
   DraftyClient,
   DraftyStore,
+  OutcomeUnknownError,
   RefusedError,
   RequestError,
   type Selector,
 } from "../../src/client/mod.ts";
+import { SocketTime } from "./fake_time.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
@@ -322,3 +324,61 @@ storeTest(
     await assertRejects(() => pages.next(), ClientClosedError);
   },
 );
+
+storeTest("what is too much, or says two things, is refused before it is sent", async (client) => {
+  const many = client.atomic();
+  for (let i = 0; i <= 1_000; i++) many.delete(`${i}`);
+  await assertRejects(() => many.commit(), RequestError, "1000");
+  const keys = Array.from({ length: 101 }, (_, i) => `${i}`);
+  await assertRejects(() => Array.fromAsync(client.watch({ keys })), RequestError, "100");
+  assertThrows(() => client.watch({ keys: [] }), RequestError, "keys is empty");
+  const both = { ttlMs: 5, expiresAt: new Date() };
+  await assertRejects(() => client.put("a", "x", both), RequestError, "has ttlMs and expiresAt");
+  await assertRejects(
+    () => client.put("a", "x", { expiresAt: 5 as unknown as Date }),
+    RequestError,
+    "give a Date",
+  );
+});
+
+storeTest("a list ends with its signal, though it has more entries at hand", async (client) => {
+  await client.atomic().set("a", "x").set("b", "x").commit();
+  const enough = new AbortController();
+  const entries = client.list({}, { signal: enough.signal })[Symbol.asyncIterator]();
+  await entries.next();
+  enough.abort(new RangeError("enough"));
+  await assertRejects(() => entries.next(), RangeError, "enough");
+});
+
+storeTest("a range that is removed in part does not say that nothing was done", async (client, cluster) => {
+  for (let thousand = 0; thousand < 3; thousand++) {
+    const writes = client.atomic();
+    for (let i = 0; i < 1_000; i++) writes.set(`k${thousand}.${i}`, "");
+    await writes.commit();
+  }
+  const refusal = {
+    type: "ErrorResponse",
+    code: "forbidden",
+    outcome: "notDone",
+    retryAfterMs: 0,
+    message: "no",
+    reason: "",
+  } as const;
+  let count = 0;
+  cluster.intercept = () => ++count > 1 ? refusal : undefined;
+  await assertRejects(
+    () => client.deleteRange({ prefix: "k" }),
+    OutcomeUnknownError,
+    "entries are removed, and",
+  );
+});
+
+storeTest("close() ends a long answer for which no page has come", async (_client, cluster) => {
+  const servers = cluster.nodes.map(({ address }) => address);
+  using reader = new DraftyClient({ servers, platform: new SocketTime() });
+  cluster.intercept = () => {
+    reader.close();
+    return "silence";
+  };
+  await assertRejects(() => reader.answers("all").next(), ClientClosedError);
+});

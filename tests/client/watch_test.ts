@@ -88,6 +88,28 @@ Deno.test("a watch can be resumed where it stopped: the version counts when all 
   assertEquals(resumable, ["2,0 0001", "2,1 0001", "3,0 0002"]);
 });
 
+Deno.test("a watch that begins now can be resumed from its first change on, and moves on while it is quiet", async () => {
+  const asked = new AbortController();
+  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 2], []), WATCH, asked.signal));
+  let count = 0;
+  for await (const _change of watch) {
+    count++;
+    asked.abort();
+  }
+  assertEquals([count, watch.resumeAfter.slice(12, 16)], [1, "0001"]);
+
+  const enough = new AbortController();
+  const quiet: NewsSource = {
+    ...nodesWith([], []),
+    async *news() {
+      yield { news: [], toldUpTo: 9 };
+      enough.abort();
+    },
+  };
+  const waiting = new ChangeWatch(new NewsWalk(quiet, WATCH, enough.signal));
+  assertEquals([await Array.fromAsync(waiting), waiting.resumeAfter.slice(12, 16)], [[], "0009"]);
+});
+
 Deno.test("a watch says when what comes next is not kept any more, and ends quietly with its signal", async () => {
   const gone: NewsSource = {
     ...nodesWith([], []),

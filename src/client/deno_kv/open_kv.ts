@@ -6,6 +6,7 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import type { DraftyClientOptions } from "../options.ts";
 import { callsTo } from "../store/connect.ts";
+import { checkedDatabase } from "../store/keys.ts";
 import { Kv } from "./kv.ts";
 
 /**
@@ -14,10 +15,12 @@ import { Kv } from "./kv.ts";
  * `Deno.openKv` sees.
  */
 export async function openKv(
-  to: string | readonly string[] | DraftyClientOptions,
-  { database = DEFAULT_DATABASE, ...more }: Omit<DraftyClientOptions, "servers"> & {
-    readonly database?: string;
-  } = {},
+  to: string | readonly string[] | (DraftyClientOptions & { readonly database?: string }),
+  more: Omit<DraftyClientOptions, "servers"> & { readonly database?: string } = {},
 ): Promise<Kv> {
-  return new Kv(await callsTo(to, more), database);
+  const { database = DEFAULT_DATABASE } = typeof to === "object" && "servers" in to
+    ? { ...more, ...to }
+    : more;
+  const space = checkedDatabase(database);
+  return new Kv(await callsTo(to, more), space);
 }

@@ -63,7 +63,7 @@ export class Selection {
       }
     } else if (compareBytes(from, before) > 0) throw new TypeError("Start key is greater than end key");
     this.#from = from;
-    this.#before = before;
+    this.#before = before.length === 0 ? nextKey(before) : before; // to the store, no bytes mean no end
     this.#hasStart = start !== undefined;
     this.#hasEnd = end !== undefined;
     this.#common = within ?? commonBeginningOf(from, before);

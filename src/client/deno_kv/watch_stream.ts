@@ -3,9 +3,10 @@
  *
  * @module
  */
+import { ClientError, HistoryGoneError } from "../errors.ts";
 import type { StoreCalls } from "../store/mod.ts";
 import { pause } from "../store/pause.ts";
-import { NewsWalk } from "../store/watch.ts";
+import { isFinalError, NewsWalk } from "../store/watch.ts";
 import { entryMaybeOf, rangeOf } from "./entries.ts";
 import type { KvEntryMaybe, KvKey } from "./types.ts";
 
@@ -37,7 +38,7 @@ export function watchEntries(
   });
 }
 
-/** Ends with the signal. After any other error it tries again. */
+/** Ends with the signal, or with an error that no other node would avoid. After others it tries again. */
 async function* statesOf(
   calls: StoreCalls,
   { space, keys, isRaw }: WatchedKeys,
@@ -46,10 +47,11 @@ async function* statesOf(
   const ranges = keys.map(rangeOf);
   let told: string | undefined;
   while (keys.length > 0 && !signal.aborted) {
+    let news: ReturnType<NewsWalk["walk"]> | undefined;
     try {
       let state = await calls.read({ space, ranges }, { signal });
       const watch = { space, keys: ranges.map(({ from }) => from), ranges: [], afterVersion: state.version };
-      const news = new NewsWalk(calls, watch, signal).walk();
+      news = new NewsWalk(calls, watch, signal).walk();
       for (;;) {
         const pairs = state.ranges.map(({ pairs }) => pairs[0]);
         const versions = pairs.map((pair) => pair?.version).join();
@@ -61,9 +63,15 @@ async function* statesOf(
         if (next.done === true) break;
         state = await calls.read({ space, ranges }, { signal });
       }
-    } catch {
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof ClientError) || (isFinalError(error) && !(error instanceof HistoryGoneError))) {
+        throw error;
+      }
       // There was no leader for a while, or the nodes no longer keep the news. The state can be read again.
       await pause(calls.platform, RETRY_PAUSE_MS, signal);
+    } finally {
+      await news?.return();
     }
   }
 }

@@ -156,7 +156,9 @@ export class AtomicOperation {
     if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (lifetime.ttlMs !== undefined && ttlMs === 0)) {
       throw new RequestError(`ttlMs is ${ttlMs}; give whole milliseconds, at least 1`);
     }
-    const expiresAtMs = expiresAt?.getTime() ?? 0;
+    const ends = LIFETIME.filter((name) => lifetime[name] !== undefined);
+    if (ends.length > 1) throw new RequestError(`a set has ${ends.join(" and ")}; give one of them`);
+    const expiresAtMs = expiresAt === undefined ? 0 : expiresAt instanceof Date ? expiresAt.getTime() : NaN;
     if (!Number.isSafeInteger(expiresAtMs) || expiresAtMs < 0) {
       throw new RequestError(`expiresAt is ${expiresAt}; give a Date after 1970`);
     }

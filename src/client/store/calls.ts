@@ -28,7 +28,7 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
-import { BadAnswerError, ClientClosedError } from "../errors.ts";
+import { BadAnswerError, ClientClosedError, RequestError } from "../errors.ts";
 import type { CallOptions, MachineCallOptions } from "../options.ts";
 import type { ClientPlatform } from "../platform.ts";
 
@@ -214,6 +214,10 @@ function bytesOf<T>(number: number, codec: Codec<T>, fields: T): Uint8Array {
   WRITER.reset();
   WRITER.u8(NO_PUT);
   WRITER.u8(number);
-  codec.write(WRITER, fields);
+  try {
+    codec.write(WRITER, fields);
+  } catch (error) {
+    throw error instanceof PackraftError ? new RequestError(error.message) : error;
+  }
   return WRITER.view();
 }

@@ -30,7 +30,9 @@ export async function callsTo(
   to: string | readonly string[] | DraftyClientOptions,
   more: Omit<DraftyClientOptions, "servers"> = {},
 ): Promise<StoreCalls> {
-  const options = typeof to === "string" || isList(to) ? { ...more, servers: addressesIn(to) } : to;
+  const options = typeof to === "string" || isList(to)
+    ? { ...more, servers: addressesIn(to) }
+    : { ...more, ...to };
   const platform = options.platform ?? runtimePlatform();
   const client = new DraftyClient({ ...options, platform });
   try {

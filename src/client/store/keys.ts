@@ -10,6 +10,7 @@ import {
   compareBytes,
   type Encoding,
   MAX_KEY_BYTES,
+  MAX_SPACE_NAME_BYTES,
   MAX_VALUE_BYTES,
   type Range,
 } from "../../../packraft/mod.ts";
@@ -140,4 +141,10 @@ export function nextKey(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
   return next;
+}
+
+export function checkedDatabase(name: string): string {
+  const { length } = new TextEncoder().encode(name);
+  if (length > 0 && length <= MAX_SPACE_NAME_BYTES) return name;
+  throw new RequestError(`the name of a database has ${length} B; give 1 to ${MAX_SPACE_NAME_BYTES}`);
 }

@@ -66,7 +66,10 @@ export class EntryList implements AsyncIterable<Entry> {
     };
     this.#version = Infinity;
     for await (const pairs of oneMoment ? this.#stream(range) : this.#pages(range)) {
-      for (const pair of pairs) yield new Entry(pair);
+      for (const pair of pairs) {
+        this.#options.signal?.throwIfAborted();
+        yield new Entry(pair);
+      }
     }
   }
 

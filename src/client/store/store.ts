@@ -3,14 +3,9 @@
  *
  * @module
  */
-import {
-  DEFAULT_DATABASE,
-  MAX_SPACE_NAME_BYTES,
-  type SpaceReport,
-  versionstampOf,
-} from "../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, type SpaceReport, versionstampOf } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
-import { BadAnswerError, RequestError } from "../errors.ts";
+import { BadAnswerError, ClientError, OutcomeUnknownError, RequestError } from "../errors.ts";
 import { type CallOptions, kindOf } from "../options.ts";
 import { AtomicOperation, LIFETIME, type Lifetime } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -18,6 +13,7 @@ import { Entry } from "./entry.ts";
 import {
   boundsOf,
   boundsToDelete,
+  checkedDatabase,
   encodedValue,
   type Key,
   keyBytes,
@@ -83,11 +79,7 @@ export class DraftyStore implements AsyncDisposable {
    * The database of this name in the same cluster. Its keys are tuples; `openKv` and `Deno.openKv` see the same data.
    */
   database(name: string = DEFAULT_DATABASE): DraftyStore {
-    const { length } = new TextEncoder().encode(name);
-    if (length === 0 || length > MAX_SPACE_NAME_BYTES) {
-      throw new RequestError(`the name of a database has ${length} B; give 1 to ${MAX_SPACE_NAME_BYTES}`);
-    }
-    return new DraftyStore(this.#calls, name);
+    return new DraftyStore(this.#calls, checkedDatabase(name));
   }
 
   /** The databases that exist. */
@@ -136,15 +128,23 @@ export class DraftyStore implements AsyncDisposable {
 
   /**
    * Removes all entries of a range, some thousand at a time: others can see a part of them gone. Resolves to the number
-   * of entries removed.
+   * of entries removed. If it fails after a part, the error is an `OutcomeUnknownError`.
    */
   async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
     const range = { space: this.space, ...boundsToDelete(this.space, selector) };
-    for (let count = 0;;) {
-      const { result } = await this.#calls.command("deleteSome", range, options);
-      if (result.status !== "done") throw refusedBy(result);
-      count += result.deletedCount;
-      if (!result.hasMore) return count;
+    let count = 0;
+    try {
+      for (;;) {
+        const { result } = await this.#calls.command("deleteSome", range, options);
+        if (result.status !== "done") throw refusedBy(result);
+        count += result.deletedCount;
+        if (!result.hasMore) return count;
+      }
+    } catch (error) {
+      if (count === 0 || !(error instanceof ClientError)) throw error;
+      throw new OutcomeUnknownError(
+        `${count} entries are removed, and the rest may not be: ${error.message}`,
+      );
     }
   }
 
@@ -188,6 +188,10 @@ export class DraftyStore implements AsyncDisposable {
     }
     const { keys = [], ...selector } = watched;
     const isRange = Object.values(selector).some((bound) => bound !== undefined);
+    // A list that happens to be empty must not turn into all keys.
+    if (watched.keys?.length === 0 && !isRange) {
+      throw new RequestError("keys is empty; give some, or leave it out to watch all");
+    }
     const watch = {
       space: this.space,
       keys: keys.map((key) => keyBytes(this.space, key)),

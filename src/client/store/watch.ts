@@ -72,22 +72,23 @@ export class NewsWalk {
     return this.#version;
   }
 
-  get #isOver(): boolean {
+  /** Whether the signal has ended the walk. */
+  get isOver(): boolean {
     return this.#signal?.aborted === true;
   }
 
   /** Yields the changes of one entry at a time; a version without changes yields nothing. Ends with the signal. */
   async *walk(): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
     let pauseMs = FIRST_PAUSE_MS;
-    while (!this.#isOver) {
+    while (!this.isOver) {
       const startedAt = this.#version;
       try {
         // Without this, a connection that breaks before the first news would leave a gap.
         if (this.#version === 0) this.#version = await this.#calls.version({ signal: this.#signal });
         yield* this.#connection();
       } catch (error) {
-        if (this.#isOver) return;
-        if (FINAL_ERRORS.some((FinalError) => error instanceof FinalError)) throw error;
+        if (this.isOver) return;
+        if (isFinalError(error)) throw error;
       }
       const isFruitful = this.#version > startedAt;
       this.#fruitless = isFruitful ? 0 : this.#fruitless + 1;
@@ -142,15 +143,19 @@ const FINAL_ERRORS = [
   UnauthenticatedError,
 ] as const;
 
+export function isFinalError(error: unknown): boolean {
+  return FINAL_ERRORS.some((FinalError) => error instanceof FinalError);
+}
+
 /** Changes in order: walk it with `for await`. */
 export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
-  #resumeAfter: number;
+  /** The version of the changes that the loop is taking; undefined while it waits for news. */
+  #inHand: number | undefined;
 
   /** Use `store.watch()`. */
   constructor(news: NewsWalk) {
     this.#news = news;
-    this.#resumeAfter = news.version;
   }
 
   /**
@@ -158,16 +163,18 @@ export class ChangeWatch implements AsyncIterable<Change> {
    * watches after it when it starts again, misses nothing.
    */
   get resumeAfter(): string {
-    return versionstampOf(this.#resumeAfter);
+    return versionstampOf(this.#inHand === undefined ? this.#news.version : this.#inHand - 1);
   }
 
   /** The changes in the order in which they happened. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void> {
     for await (const { version, changes } of this.#news.walk()) {
+      this.#inHand = version;
       for (const { kind, key, value, encoding } of changes) {
+        if (this.#news.isOver) return;
         yield { kind, key, value, encoding, version: versionstampOf(version) };
       }
-      this.#resumeAfter = this.#news.version;
+      this.#inHand = undefined;
     }
   }
 }

@@ -2,7 +2,7 @@
  * `openKv` beside `Deno.openKv`: what the manual shows gives the same, and so does what is wrong.
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { type Kv, KvU64, openKv } from "../../../src/client/mod.ts";
+import { ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
 import { StoreCluster } from "../store_cluster.ts";
 import { withPlainVersions } from "./comparison.ts";
@@ -76,3 +76,59 @@ Deno.test({
     assertEquals((await one.get<Uint8Array>(["b"])).value?.buffer.byteLength, 2);
   },
 });
+
+function kvTest(name: string, run: (kv: Kv, cluster: StoreCluster) => Promise<void>): void {
+  Deno.test({
+    name,
+    ignore: !isAllowed,
+    async fn() {
+      await using cluster = new StoreCluster();
+      using kv = await openKv(cluster.addresses);
+      await run(kv, cluster);
+    },
+  });
+}
+
+kvTest("a watch that is cancelled with a change unread ends its subscription", async (kv, cluster) => {
+  const [subscribed, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  cluster.intercept = ({ type }) => {
+    if (type === "SubscribeRequest") subscribed.resolve();
+    if (type === "UnsubscribeRequest") ended.resolve();
+  };
+  const reader = kv.watch([["a"]]).getReader();
+  await reader.read();
+  await subscribed.promise;
+  await kv.set(["a"], 1);
+  for (let i = 0; i < 3; i++) await kv.get(["a"]); // the watch has read the new state by now
+  await reader.cancel();
+  await ended.promise;
+});
+
+kvTest("a watch that can never be served says so", async (kv, cluster) => {
+  cluster.intercept = () => {
+    return {
+      type: "ErrorResponse",
+      code: "forbidden",
+      outcome: "notDone",
+      retryAfterMs: 0,
+      message: "no",
+      reason: "",
+    };
+  };
+  await assertRejects(() => kv.watch([["a"]]).getReader().read(), ForbiddenError);
+});
+
+kvTest("a list that ends before all keys has none", async (kv) => {
+  await kv.set(["a"], 1);
+  assertEquals(await Array.fromAsync(kv.list({ start: [], end: [] })), []);
+});
+
+kvTest(
+  "the name of a database counts among the options of the client too, and is checked",
+  async (kv, cluster) => {
+    await kv.set(["a"], 1);
+    using other = await openKv({ servers: cluster.nodes.map(({ address }) => address), database: "other" });
+    assertEquals((await other.get(["a"])).value, null);
+    await assertRejects(() => openKv(cluster.addresses, { database: "" }), RequestError, "has 0 B");
+  },
+);
