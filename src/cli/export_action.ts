@@ -44,7 +44,7 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
     throw new UsageError("--everything and --db exclude each other; give one of them");
   }
   await requireCluster(context);
-  if (given.values.has("db")) await requireDatabase(context, spaceOf(given));
+  if (given.values.has("db") && path !== "-") await refuseSlip(context, spaceOf(given));
   const spaces = isEverything ? ["", ...await filledDatabases(context)] : [spaceOf(given)];
   const isChosen = isEverything || given.values.has("db");
   const leftOut = isChosen ? [] : await filledDatabases(context).catch(ignoreForbidden) ?? [];
@@ -73,12 +73,11 @@ export function momentOf(versions: readonly string[]): string {
     : `each database as of a version of its own, from ${first} to ${last}`;
 }
 
-/** A slip in the name would replace a good backup by an empty one. */
-async function requireDatabase(context: ActionContext, name: string): Promise<void> {
-  const known = (await storeOf(context).databases().catch(ignoreForbidden))?.map(({ space }) => space);
-  if (known === undefined || known.includes(name)) return;
-  const fix = await suggestion(name, known) || "; --everything exports all that there is";
-  throw new UsageError(`--db ${name}: there is no such database${fix}`);
+/** A slip in the name would replace a good backup by an empty one. But a database may well be empty. */
+async function refuseSlip(context: ActionContext, name: string): Promise<void> {
+  const known = await filledDatabases(context).catch(ignoreForbidden) ?? [];
+  const near = known.includes(name) ? "" : await suggestion(name, known);
+  if (near !== "") throw new UsageError(`--db ${name} has no pairs${near} If not, export to standard output`);
 }
 
 async function filledDatabases(context: ActionContext): Promise<string[]> {

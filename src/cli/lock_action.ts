@@ -31,7 +31,11 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
   const store = storeOf(context);
   const signals = new SignalRelay();
   try {
-    const holder = await store.holder(name);
+    // Without --wait, a cluster that is not there is an error: the address may be wrong.
+    const holder = await store.holder(name, {
+      signal: signals.asked,
+      timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
+    });
     if (holder !== undefined) {
       io.err(`waits for ${name}: ${holder.value} has it, with token ${holder.token}\n`);
     }
@@ -72,7 +76,9 @@ async function runWhileHeld(
   };
   if (held.signal.aborted) end();
   else held.signal.addEventListener("abort", end);
-  const code = await running.exitCode();
+  const code = await running.exitCode((pids) =>
+    io.err(`keeps the lock until these processes of ${program} have ended: ${pids.join(", ")}\n`)
+  );
   held.signal.removeEventListener("abort", end);
   await ending;
   return held.signal.aborted ? EXIT_CODES.lost : code;

@@ -11,13 +11,16 @@ import { killAll, survivorsOf } from "./process_tree.ts";
 
 /** How often to look whether the processes that a program has left behind have ended. */
 const LOOK_MS = 100;
+/** After so many looks, people are told what is waited for. */
+const QUIET_LOOKS = 10;
 
 export class RunningProgram {
   readonly #child: Deno.ChildProcess;
   /** The processes that get signals: the program, and after its death those that it has left behind. */
   #heads: readonly number[];
-  /** The last signal that was passed on, and the processes that there were just before. */
-  #passed: Promise<{ readonly signal: Deno.Signal; readonly all: readonly number[] }> | undefined;
+  /** The signals that were passed on, and the processes that there were just before any of them. */
+  readonly #passed = { signals: new Set<Deno.Signal>(), pids: new Set<number>() };
+  #passing = Promise.resolve();
 
   constructor(child: Deno.ChildProcess) {
     this.#child = child;
@@ -26,20 +29,27 @@ export class RunningProgram {
 
   /** Passes a signal on. A program that handles it decides itself what becomes of its processes. */
   pass(signal: Deno.Signal): void {
-    this.#passed = this.#all().then((all) => {
+    this.#passing = this.#passing.then(async () => {
+      const found = await survivorsOf([...this.#heads, ...this.#passed.pids]);
+      this.#passed.pids = new Set(found);
+      this.#passed.signals.add(signal);
       killAll(this.#heads, signal);
-      return { signal, all };
     });
   }
 
-  /** Waits for the program. If a signal from here has killed it, its processes get that too, and are waited for. */
-  async exitCode(): Promise<number> {
+  /**
+   * Waits for the program. If a signal from here has killed it, its processes are asked to end, and are waited for.
+   *
+   * @param waitsFor hears of those processes
+   */
+  async exitCode(waitsFor: (pids: readonly number[]) => void): Promise<number> {
     const { code, signal } = await this.#child.status;
-    const passed = await this.#passed;
-    if (passed?.signal !== signal) return code;
-    this.#heads = await survivorsOf(passed.all);
-    killAll(this.#heads, passed.signal);
-    while (this.#heads.length > 0) {
+    await this.#passing;
+    if (signal === null || !this.#passed.signals.has(signal)) return code;
+    this.#heads = await survivorsOf([...this.#passed.pids]);
+    killAll(this.#heads, "SIGTERM"); // the background jobs of a shell ignore SIGINT
+    for (let looks = 1; this.#heads.length > 0; looks++) {
+      if (looks === QUIET_LOOKS) waitsFor(this.#heads);
       await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
       this.#heads = await survivorsOf(this.#heads);
     }
@@ -49,15 +59,11 @@ export class RunningProgram {
   /** Ends the program and all its processes. Those that do not react are killed after `graceMs`. */
   async end(graceMs: number): Promise<void> {
     const deadline = new Promise((resolve) => setTimeout(resolve, graceMs));
-    const all = await this.#all();
+    const all = [...new Set([...this.#heads, ...await survivorsOf(this.#heads)])];
     killAll(all, "SIGTERM");
     await deadline;
     const known = [...all, ...this.#heads];
     killAll(known, "SIGSTOP"); // they may have started more meanwhile, and must not while those are listed
     killAll([...known, ...await survivorsOf(known)], "SIGKILL");
-  }
-
-  async #all(): Promise<number[]> {
-    return [...new Set([...this.#heads, ...await survivorsOf(this.#heads)])];
   }
 }

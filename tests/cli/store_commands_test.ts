@@ -97,7 +97,8 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   }
   const slip = await fixture.run("export", "--db", "shpo", file);
   assertEquals([slip.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
-  assertMatch(slip.err, /no such database; did you mean shop\?/);
+  assertMatch(slip.err, /has no pairs; did you mean shop\?/);
+  assertEquals((await fixture.run("export", "--db", "unused", file)).code, 0);
   await fixture.run("delete", '["stock"]', "--db", "shop");
 });
 
@@ -248,12 +249,13 @@ processTest(
   "lock keeps its lock until the commands of a shell that a signal has killed have ended",
   async (fixture) => {
     const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo begun; while :; do sleep 0.1; done`;
-    const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0"; echo never', worker);
+    const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0" & wait', worker);
     const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
     assertEquals((await lines.next()).value, "begun");
-    holder.kill("SIGTERM");
+    holder.kill("SIGINT");
+    holder.kill("SIGHUP");
     const next = await fixture.run("lock", "shell", "--ttl", "16.1s", "--", "test", "-e", "ended");
-    assertEquals([next.code, (await holder.status).code], [0, 143], next.err);
+    assertEquals([next.code, (await holder.status).code > 128], [0, true], next.err);
     await Promise.all([lines.return?.(), holder.stderr.cancel()]);
   },
 );
