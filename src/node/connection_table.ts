@@ -140,7 +140,8 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     }
     if (this.#connections.size <= this.#maxConnections) return;
     const [most] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
-    const quietest = this.#quietestOf(most) ?? this.#quietestOf(undefined) ?? connection;
+    const ofAll = this.#quietestOf(undefined) ?? connection;
+    const quietest = ofAll.isStranger() ? ofAll : this.#quietestOf(most) ?? ofAll;
     this.#close(quietest, "crowded", `more than ${this.#maxConnections} connections (limits.${setting})`);
   }
 

@@ -103,3 +103,25 @@ Deno.test("those who ask for /readyz at once share one report", async () => {
   for (let i = 0; i < 3; i++) assertEquals((await readiness?.answer(visit, exchange))?.status, 503);
   assertEquals(count, 1);
 });
+
+testOnLoopback("the port goes back to its certificate if it cannot be opened with the new one", async () => {
+  const said: string[] = [];
+  const certificate = { ...await certified({ cluster: CLUSTER, node: 1 }) };
+  const onTrouble = (kind: string) => said.push(kind);
+  const listener = new HttpListener(HELLO, { hostname: HOST, port: 0, certificate, onTrouble });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => {}));
+  certificate.key = HOME.key;
+  listener.renew();
+  await until(() => said.includes("certificate"), "it has said so");
+  using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
+  let text: string | undefined;
+  while (text === undefined) {
+    await pause(10);
+    text = await fetch(`https://localhost:${listener.port}/`, { client }).then(
+      (got) => got.text(),
+      () => undefined,
+    );
+  }
+  assertEquals(text, "hello");
+});

@@ -330,3 +330,22 @@ Deno.test("where all are too many, the address that has most makes room, however
   assertEquals(crowd.closed, ["busy 1", "busy 2"]);
   assertEquals(crowd.details[0], "more than 4 connections (limits.client_connections)");
 });
+
+Deno.test("where all are too many, a stranger goes before a client of the address that has most", () => {
+  const closed: string[] = [];
+  const table = new ConnectionTable({
+    ...NUMBERS,
+    maxConnections: 3,
+    maxIncompleteBytes: 1_000,
+    frameLimitMs: 5_000,
+    idleLimitMs: 60_000,
+    timers: { now: () => 0, after: () => () => {} },
+    onClosed: (_kind, luid) => closed.push(luid),
+  });
+  const from = (luid: string, remoteHost: string) =>
+    new TrackedConnection(luid, { remoteHost, close() {} }, () => 0);
+  for (const luid of ["a", "b"]) table.add(from(luid, "10.0.0.1"));
+  table.add(Object.assign(from("stranger", "10.0.0.2"), { isStranger: () => true }));
+  for (const luid of ["c", "d"]) table.add(from(luid, "10.0.0.1"));
+  assertEquals(closed, ["stranger", "a"]);
+});

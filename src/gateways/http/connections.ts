@@ -59,6 +59,8 @@ export class HttpConnections {
   readonly #options: HttpConnectionsOptions;
   readonly #serve = serveConnection();
   #listener: Deno.TcpListener | Deno.TlsListener;
+  /** The certificate with which the port was last opened. */
+  #lastUsable: HttpConnectionsOptions["certificate"];
   #isClosed = false;
   #renewal = Promise.resolve();
   readonly #table: ConnectionTable<HttpConnection>;
@@ -70,7 +72,7 @@ export class HttpConnections {
   constructor(options: HttpConnectionsOptions) {
     const { limits, onTrouble } = options;
     this.#options = options;
-    this.#listener = this.#open(options.port);
+    this.#listener = this.#open(options.port, options.certificate);
     this.#handshakes = new Handshakes(
       limits.httpConnections,
       (what) => onTrouble("handshakes", `http port: ${what}`),
@@ -88,11 +90,16 @@ export class HttpConnections {
     void this.#acceptAll();
   }
 
-  #open(port: number): Deno.TcpListener | Deno.TlsListener {
-    const { hostname, certificate } = this.#options;
+  #open(
+    port: number,
+    certificate: HttpConnectionsOptions["certificate"],
+  ): Deno.TcpListener | Deno.TlsListener {
+    const { hostname } = this.#options;
     if (certificate === undefined) return Deno.listen({ hostname, port });
     const { cert, key } = certificate;
-    return Deno.listenTls({ hostname, port, cert, key, alpnProtocols: ["h2", "http/1.1"] });
+    const listener = Deno.listenTls({ hostname, port, cert, key, alpnProtocols: ["h2", "http/1.1"] });
+    this.#lastUsable = { cert, key };
+    return listener;
   }
 
   #acceptAll(): Promise<void> {
@@ -117,15 +124,25 @@ export class HttpConnections {
 
   async #reopen(): Promise<void> {
     const { port } = this;
+    let { certificate } = this.#options;
+    let pauseMs = 1;
     closeQuietly(this.#listener);
     while (!this.#isClosed) {
       try {
-        this.#listener = this.#open(port);
+        this.#listener = this.#open(port, certificate);
         return void this.#acceptAll();
       } catch (error) {
-        if (!(error instanceof Deno.errors.AddrInUse)) throw error;
+        if (error instanceof Deno.errors.AddrInUse) pauseMs = 1;
+        else {
+          // One renewal reaches all nodes, and must not end them all.
+          this.#options.onTrouble(
+            "certificate",
+            `http port: goes back to the certificate that it had: ${error}`,
+          );
+          [certificate, pauseMs] = [this.#lastUsable, Math.min(10 * pauseMs, 1_000)];
+        }
       }
-      await new Promise((resolve) => setTimeout(resolve, 1));
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }
 
