@@ -174,7 +174,12 @@ export class HttpConnections {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
     const begin = (isSound: boolean) => {
-      if (isSound && !connection.isClosed) return this.#serveOn(connection, socket);
+      try {
+        if (isSound && !connection.isClosed) return this.#serveOn(connection, socket);
+      } catch (error) {
+        // After a handshake nobody else would catch it, and the node would end.
+        this.#options.onTrouble("accept", `http port: cannot accept: ${error}`);
+      }
       closeQuietly(socket);
       this.#table.delete(connection);
     };

@@ -79,7 +79,7 @@ Deno.test({
 
 function kvTest(name: string, run: (kv: Kv, cluster: StoreCluster) => Promise<void>): void {
   Deno.test({
-    name,
+    name: isAllowed ? name : `${name} (ignored: ${problem})`,
     ignore: !isAllowed,
     async fn() {
       await using cluster = new StoreCluster();
