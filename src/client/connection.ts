@@ -15,12 +15,12 @@ import {
   ByteWriter,
   type ClientRequest,
   type ClientResponse,
-  FEATURE_LEVELS,
   type Packet,
   PacketReader,
 } from "../../packraft/mod.ts";
 import type { Attempt } from "./decisions.ts";
 import { PermissionError } from "./errors.ts";
+import { Greeting, HELLO_ID, type MeantCluster } from "./greeting.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
@@ -28,8 +28,6 @@ import { RequestTable } from "./request_table.ts";
 import { numberOfId, TransactionIds } from "./transaction_ids.ts";
 import { withdraw } from "./withdrawal.ts";
 
-/** The transaction id of the greeting. Requests count from 1. */
-const HELLO_ID = "0";
 /**
  * The size of the first read buffer; a read that fills it doubles it, up to the maximum. Many connections carry only
  * one answer.
@@ -60,12 +58,6 @@ export type Outcome =
   | { readonly kind: "answered"; readonly responses: readonly ClientResponse[] }
   | Exclude<Attempt, { kind: "answered" }>;
 
-/** The cluster that a client wants; an empty part accepts any. The client keeps the uid that it sees first. */
-export interface MeantCluster {
-  readonly id: string;
-  uid: string;
-}
-
 interface Waiting {
   /** The position in the order of requests on this connection, from 1. */
   readonly number: number;
@@ -87,8 +79,7 @@ interface Waiting {
 export class Connection implements StreamEvents {
   readonly #platform: EventPlatform;
   readonly #stallMs: number;
-  readonly #cluster: MeantCluster;
-  readonly #token: string | undefined;
+  readonly #greeting: Greeting;
   readonly #waiting = new RequestTable<Waiting>();
   readonly #ids = new TransactionIds();
   readonly #cancelConnecting: () => void;
@@ -108,8 +99,6 @@ export class Connection implements StreamEvents {
   #sentUpTo = 0;
   #isWriting = false;
   #isClosed = false;
-  /** Whether the node did not know the uid of its cluster yet. */
-  #isUidDue = false;
   #heardMs: number;
   /** When the last page of a read came, and the first request that got one since the limits were checked. */
   #pagedMs = 0;
@@ -134,10 +123,9 @@ export class Connection implements StreamEvents {
     this.#stallMs = stallMs;
     this.#startMs = platform.now();
     this.#heardMs = this.#startMs;
-    this.#cluster = cluster;
-    this.#token = token;
+    this.#greeting = new Greeting(cluster, token);
     // The first request does not wait for the answer to the greeting: a node of another cluster refuses both.
-    this.#greet();
+    this.#greeting.appendTo(this.#unsent);
     this.#cancelConnecting = platform.connect(address.host, address.port, {
       opened: (stream) => this.#opened(stream),
       failed: (error) =>
@@ -167,6 +155,7 @@ export class Connection implements StreamEvents {
       settle({ kind: "unreachable", reason: "the connection is closed" });
       return "";
     }
+    if (this.#greeting.isOutdated) this.#greeting.appendTo(this.#unsent);
     const number = this.#lastNumber + 1;
     const transactionId = this.#ids.idOf(number);
     appendPacket(this.#unsent, { family: "request", envelope: { transactionId }, message: request });
@@ -200,32 +189,6 @@ export class Connection implements StreamEvents {
   /** Closes the connection. Requests that are under way count as unanswered. */
   close(): void {
     this.#fail("the connection was closed");
-  }
-
-  #greet(): void {
-    const { id, uid } = this.#cluster;
-    appendPacket(this.#unsent, {
-      family: "request",
-      envelope: { transactionId: HELLO_ID },
-      message: {
-        type: "HelloRequest",
-        clusterId: id,
-        clusterUid: uid,
-        levels: FEATURE_LEVELS,
-        ...(this.#token === undefined ? {} : { token: this.#token }),
-      },
-    });
-  }
-
-  /**
-   * Greets again to learn the uid. A cluster has none before its first leader; once it has served a request, it has
-   * both.
-   */
-  #maybeGreetAgain({ type }: ClientResponse): void {
-    if (type === "ErrorResponse" || type === "RedirectResponse") return;
-    this.#isUidDue = false;
-    this.#greet();
-    this.#scheduleWrite();
   }
 
   #opened(stream: EventStream): void {
@@ -298,13 +261,7 @@ export class Connection implements StreamEvents {
       // The error concerns the whole connection, which the node will close. It does not say which request caused it.
       return this.#fail(response.type === "ErrorResponse" ? response.message : "an answer to no request");
     }
-    if (transactionId === HELLO_ID) {
-      if (response.type === "HelloResponse" && this.#cluster.uid === "") {
-        this.#cluster.uid = response.clusterUid;
-        this.#isUidDue = response.clusterUid === "";
-      }
-      return; // a refusal comes once more, as the answer to each request
-    }
+    if (transactionId === HELLO_ID) return this.#greeting.handleAnswer(response);
     const number = numberOfId(transactionId);
     if (response.type === "QueryResponse" || response.type === "DataResponse") {
       this.#pagedMs = this.#heardMs;
@@ -312,7 +269,10 @@ export class Connection implements StreamEvents {
     }
     const waiting = this.#waiting.get(number);
     if (waiting?.transactionId !== transactionId) return; // it came too late
-    if (this.#isUidDue) this.#maybeGreetAgain(response);
+    if (this.#greeting.isDueAfter(response)) {
+      this.#greeting.appendTo(this.#unsent);
+      this.#scheduleWrite();
+    }
     if (response.type === "GetResponse") {
       const { type, found, appliedIndex, isAgeKnown, ageMs } = response;
       response = { type, found, value: this.#values.copy(response.value), appliedIndex, isAgeKnown, ageMs };

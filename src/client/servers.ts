@@ -4,7 +4,8 @@
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
-import { Connection, type MeantCluster, type Outcome } from "./connection.ts";
+import { Connection, type Outcome } from "./connection.ts";
+import type { MeantCluster } from "./greeting.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { Page, PageQueue } from "./page_queue.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";

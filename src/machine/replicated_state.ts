@@ -281,7 +281,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     if (level !== Infinity) return;
     throw this.#broken(
       `does not know the command of entry ${index}, which a leader has accepted at the level of ${version}; ` +
-        "start the leader's build here, and see that levels leaves out the first version",
+        "if this build is older, start the newer one, and see that levels leaves out the first version; if it is newer, " +
+        "let levelOf() go on knowing the command, and apply() do nothing",
     );
   }
 

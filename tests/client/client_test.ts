@@ -714,6 +714,25 @@ netTest("a cluster that has no uid yet is asked again when it has served a reque
   assertEquals(server.greetings.length, 2);
 });
 
+netTest(
+  "a node that had no uid hears the one that another has told, before it is asked again",
+  async (serve) => {
+    const uid = "0123456789abcdef".repeat(2);
+    const hello = { type: "HelloResponse", node: 1, clusterId: "shop" } as const;
+    const named: (string | undefined)[] = [];
+    const first = serve(() => {
+      named.push(first.greetings.at(-1)?.clusterUid);
+      return named.length === 1 ? second.redirectTo() : EMPTY;
+    });
+    const second: FakeServer = serve(() => first.redirectTo());
+    first.greet = () => ({ ...hello, clusterUid: "" });
+    second.greet = () => ({ ...hello, clusterUid: uid });
+    using client = clientOf([first, second]);
+    await client.get("a");
+    assertEquals(named, ["", uid]);
+  },
+);
+
 netTest("where another cluster answers, nothing is done, and the error says so", async (serve) => {
   const refused = errorResponse("otherCluster");
   const server = serve(() => refused);

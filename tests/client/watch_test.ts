@@ -88,6 +88,16 @@ Deno.test("a watch can be resumed where it stopped: the version counts when all 
   assertEquals(resumable, ["2,0 0001", "2,1 0001", "3,0 0002"]);
 });
 
+Deno.test("resumeAfter never covers a change that is on its way to the loop", async () => {
+  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 1], []), { ...WATCH, afterVersion: 1 }));
+  let isTold = false;
+  void watch[Symbol.asyncIterator]().next().then(() => isTold = true);
+  while (!isTold) {
+    assertEquals(watch.resumeAfter.slice(12, 16), "0001");
+    await Promise.resolve();
+  }
+});
+
 Deno.test("a watch that begins now can be resumed from its first change on, and moves on while it is quiet", async () => {
   const asked = new AbortController();
   const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 2], []), WATCH, asked.signal));

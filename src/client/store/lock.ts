@@ -30,6 +30,7 @@ import { NewsWalk } from "./watch.ts";
 export const LOCK_SPACE: string = LOCK_DATABASE;
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
+const LEAVE_MS = 1_000;
 
 /** How long to wait for a lock, and what others see of its holder. */
 export interface LockOptions extends LeaseOptions {
@@ -192,8 +193,15 @@ export class Locks {
       if (lease.signal.aborted || isOver(error)) return undefined;
       throw error;
     } finally {
-      if (!isHeld) await lease.end();
+      if (!isHeld) await this.#leave(lease);
     }
+  }
+
+  /** Gives up a place in the queue. If that takes long, it goes on without the caller, whose time is up. */
+  async #leave(lease: Lease): Promise<void> {
+    const gone = new AbortController();
+    void lease.end().then(() => gone.abort());
+    await pause(this.#calls.platform, LEAVE_MS, gone.signal);
   }
 
   /** False if the place in the queue is gone. */

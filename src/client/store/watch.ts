@@ -53,7 +53,7 @@ export class NewsWalk {
   readonly #calls: NewsSource;
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #signal: AbortSignal | undefined;
-  /** Everything up to this version has been handed out. */
+  /** The reader has had everything up to this version, and has asked for more. */
   #version: number;
   /** The entry after that, of which a part has been handed out. */
   #handedOut = { version: 0, count: 0 };
@@ -119,8 +119,6 @@ export class NewsWalk {
         inEntry += changes.length;
         if (fresh.length > 0) {
           this.#handedOut = { version, count: inEntry };
-          // If the reader stops here and this was the last part of the entry, it has had the whole entry.
-          if (!more) this.#version = version;
           yield { version, changes: fresh, more };
         }
         if (more) continue;
@@ -150,8 +148,6 @@ export function isFinalError(error: unknown): boolean {
 /** Changes in order: walk it with `for await`. */
 export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
-  /** The version of the changes that the loop is taking; undefined while it waits for news. */
-  #inHand: number | undefined;
 
   /** Use `store.watch()`. */
   constructor(news: NewsWalk) {
@@ -163,18 +159,16 @@ export class ChangeWatch implements AsyncIterable<Change> {
    * watches after it when it starts again, misses nothing.
    */
   get resumeAfter(): string {
-    return versionstampOf(this.#inHand === undefined ? this.#news.version : this.#inHand - 1);
+    return versionstampOf(this.#news.version);
   }
 
   /** The changes in the order in which they happened. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void> {
     for await (const { version, changes } of this.#news.walk()) {
-      this.#inHand = version;
       for (const { kind, key, value, encoding } of changes) {
         if (this.#news.isOver) return;
         yield { kind, key, value, encoding, version: versionstampOf(version) };
       }
-      this.#inHand = undefined;
     }
   }
 }
