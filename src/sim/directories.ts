@@ -73,6 +73,8 @@ export class Directories {
   readonly #backups = new Map<NodeId, Backup>();
   /** The other directory of a node that has two. */
   readonly #aside = new Map<NodeId, SimDirectory | undefined>();
+  /** The life that each of those has. */
+  readonly #livesAside = new Map<NodeId, number>();
   /** The own directory of a node that has been given a wrong one. */
   readonly #own = new Map<NodeId, SimDirectory | undefined>();
   readonly #impostors = new Map<NodeId, Impostor>();
@@ -146,12 +148,8 @@ export class Directories {
         return this.#backUp(fault.node);
       case "putBack":
         return this.#putBack(fault.node, fault.as);
-      case "otherDirectory": {
-        const machine = this.#world.machine(fault.node);
-        machine.kill();
-        this.#aside.set(fault.node, machine.disk.exchange(DATA_PATH, this.#aside.get(fault.node)));
-        return this.#forgets(fault.node);
-      }
+      case "otherDirectory":
+        return this.#exchange(fault.node);
       case "wrongDirectory": {
         if (fault.of === 0) return this.#giveBack(fault.node);
         this.#world.machine(fault.node).kill();
@@ -172,6 +170,21 @@ export class Directories {
         if (fault.flag === "isRejoining") this.#world.soundness.forgets(fault.node);
         this.#world.machine(fault.node).flags[fault.flag] = fault.isLeft;
     }
+  }
+
+  #exchange(node: NodeId): void {
+    const { checker, queue } = this.#world;
+    const machine = this.#world.machine(node);
+    machine.kill();
+    const { durable: { length: lastIndex }, hardState: { life = 0 } } = checker.diskOf(node);
+    this.#aside.set(node, machine.disk.exchange(DATA_PATH, this.#aside.get(node)));
+    // After the cluster was moved, both directories can be of one life. The other is then like an image that was put back.
+    const isSameLife = this.#livesAside.get(node) === life;
+    this.#livesAside.set(node, life);
+    this.#forgets(
+      node,
+      isSameLife ? { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS } : undefined,
+    );
   }
 
   #giveBack(node: NodeId): void {
