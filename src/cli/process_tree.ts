@@ -4,9 +4,9 @@
  * @module
  */
 
-/** The process and its present descendants. If the system does not list them, only the process itself. */
-export async function processTree(pid: number): Promise<number[]> {
-  return [...new Set([pid, ...await survivorsOf([pid])])];
+/** The processes and their present descendants. If the system does not list them, only the processes themselves. */
+export async function processTree(...pids: readonly number[]): Promise<number[]> {
+  return [...new Set([...pids, ...await survivorsOf(pids)])];
 }
 
 /** Those of the processes that still run, and their present descendants. None if the system does not list them. */

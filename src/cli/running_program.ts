@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { killAll, survivorsOf } from "./process_tree.ts";
+import { killAll, processTree, survivorsOf } from "./process_tree.ts";
 
 /** How often to look whether the processes that a program has left behind have ended. */
 const LOOK_MS = 100;
@@ -19,7 +19,8 @@ export class RunningProgram {
   /** The processes that get signals: the program, and after its death those that it has left behind. */
   #heads: readonly number[];
   /** The signals that were passed on, and the processes that there were just before any of them. */
-  readonly #passed = { signals: new Set<Deno.Signal>(), pids: new Set<number>() };
+  readonly #passed = new Set<Deno.Signal>();
+  #known: readonly number[] = [];
   #passing = Promise.resolve();
 
   constructor(child: Deno.ChildProcess) {
@@ -30,9 +31,8 @@ export class RunningProgram {
   /** Passes a signal on. A program that handles it decides itself what becomes of its processes. */
   pass(signal: Deno.Signal): void {
     this.#passing = this.#passing.then(async () => {
-      const found = await survivorsOf([...this.#heads, ...this.#passed.pids]);
-      this.#passed.pids = new Set(found);
-      this.#passed.signals.add(signal);
+      this.#known = await survivorsOf([...this.#heads, ...this.#known]);
+      this.#passed.add(signal);
       killAll(this.#heads, signal);
     });
   }
@@ -45,8 +45,8 @@ export class RunningProgram {
   async exitCode(waitsFor: (pids: readonly number[]) => void): Promise<number> {
     const { code, signal } = await this.#child.status;
     await this.#passing;
-    if (signal === null || !this.#passed.signals.has(signal)) return code;
-    this.#heads = await survivorsOf([...this.#passed.pids]);
+    if (signal === null || !this.#passed.has(signal)) return code;
+    this.#heads = await survivorsOf(this.#known);
     killAll(this.#heads, "SIGTERM"); // the background jobs of a shell ignore SIGINT
     for (let looks = 1; this.#heads.length > 0; looks++) {
       if (looks === QUIET_LOOKS) waitsFor(this.#heads);
@@ -59,11 +59,11 @@ export class RunningProgram {
   /** Ends the program and all its processes. Those that do not react are killed after `graceMs`. */
   async end(graceMs: number): Promise<void> {
     const deadline = new Promise((resolve) => setTimeout(resolve, graceMs));
-    const all = [...new Set([...this.#heads, ...await survivorsOf(this.#heads)])];
+    const all = await processTree(...this.#heads);
     killAll(all, "SIGTERM");
     await deadline;
     const known = [...all, ...this.#heads];
     killAll(known, "SIGSTOP"); // they may have started more meanwhile, and must not while those are listed
-    killAll([...known, ...await survivorsOf(known)], "SIGKILL");
+    killAll(await processTree(...known), "SIGKILL");
   }
 }

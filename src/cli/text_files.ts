@@ -117,7 +117,7 @@ async function attempt<Result>(path: string, run: () => Promise<Result>): Promis
   try {
     return await run();
   } catch (error) {
-    const isFull = error instanceof Error && /No space left|quota exceeded/i.test(error.message);
+    const isFull = ["ENOSPC", "EDQUOT"].includes(Object(error).code);
     const hint = isFull
       ? "name a file on a disk with more room"
       : "name a file in a folder that can be written to";

@@ -9,12 +9,12 @@ import { isFinal, isWrite, needsLeader, readModeOf } from "./answers.ts";
 import { type CallLimits, limitsOf } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { RequestProgress } from "./decisions.ts";
-import { RequestError } from "./errors.ts";
+import { clientClosed, RequestError } from "./errors.ts";
 import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "./options.ts";
 import { isPage, type PageQueue } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
-import { type Call, type CallUser, closed, Pursuit, type Shared } from "./pursuit.ts";
+import { type Call, type CallUser, Pursuit, type Shared } from "./pursuit.ts";
 import { PutGroup } from "./put_group.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { Troubles } from "./troubles.ts";
@@ -92,7 +92,7 @@ export class Caller {
   /** Throws if the caller has given up on a call, or has closed the client. */
   throwIfOver({ signal }: CallLimits): void {
     signal?.throwIfAborted();
-    if (this.#shared.servers.isClosed) throw closed();
+    if (this.#shared.servers.isClosed) throw clientClosed();
   }
 
   /** The next request for the leader goes to this server first. */

@@ -272,3 +272,8 @@ export class TooSlowError extends ClientError {
   /** Who can do something about it. */
   override readonly fault = "caller";
 }
+
+/** The error of a call whose client was closed. */
+export function clientClosed(): ClientClosedError {
+  return new ClientClosedError("the client was closed");
+}

@@ -9,7 +9,7 @@ import { attemptOf, isFinal, needsLeader } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, doesNotLead, type RequestProgress } from "./decisions.ts";
-import { ClientClosedError, NoAnswerError, OutcomeUnknownError, RequestError } from "./errors.ts";
+import { clientClosed, NoAnswerError, OutcomeUnknownError, RequestError } from "./errors.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "./page_queue.ts";
@@ -113,7 +113,7 @@ export class Pursuit {
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, user } = this.#call;
     if (pages?.isBegun === true && !isFinal(request, outcome)) {
-      throw this.#shared.servers.isClosed ? closed() : brokenOff(server, outcome);
+      throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, outcome);
     }
     const attempt = attemptOf(request, outcome);
     const decision = this.#progress.after(server, attempt);
@@ -167,7 +167,7 @@ export class Pursuit {
     if (servers.isClosed) {
       throw mayHaveTakenEffect
         ? new OutcomeUnknownError("the client was closed, outcome unknown: the write may have taken effect")
-        : closed();
+        : clientClosed();
     }
     const leftMs = limits.deadlineMs - servers.turnMs;
     if (leftMs <= 0) throw troubles.timedOut(limits.timeoutMs, beganMs(limits), mayHaveTakenEffect);
@@ -199,10 +199,6 @@ export class Pursuit {
 
 function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
   return deadlineMs - timeoutMs;
-}
-
-export function closed(): ClientClosedError {
-  return new ClientClosedError("the client was closed");
 }
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */

@@ -381,10 +381,12 @@ export class ClientListener {
 
   /** Notes which cluster the client means, and who it is. */
   #greet(client: ClientConnection, hello: ClientRequestOf<"HelloRequest">): void {
-    client.refusal = encryptionRefusalOf(client.stream, this.#options.trust) ??
-      clusterRefusalOf(hello, this.#options.cluster());
+    const own = this.#options.cluster();
+    client.refusal = encryptionRefusalOf(client.stream, this.#options.trust) ?? clusterRefusalOf(hello, own);
     const { token, clusterId, clusterUid } = hello;
-    client.unprovenCluster = clusterUid === "" ? undefined : { clusterId, clusterUid };
+    client.unprovenCluster = clusterUid !== "" && own.clusterUid === ""
+      ? { clusterId, clusterUid }
+      : undefined;
     if (token !== undefined) client.identity = this.#options.access.identify({ token });
   }
 

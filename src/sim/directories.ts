@@ -71,10 +71,11 @@ const NOTICES_ARRIVE_WITHIN_MS = 15_000;
 export class Directories {
   readonly #world: DirectoriesWorld;
   readonly #backups = new Map<NodeId, Backup>();
-  /** The other directory of a node that has two. */
-  readonly #aside = new Map<NodeId, SimDirectory | undefined>();
-  /** The life that each of those has. */
-  readonly #livesAside = new Map<NodeId, number>();
+  /** The other directory of a node that has two, and the life that it is of. */
+  readonly #aside = new Map<
+    NodeId,
+    { readonly directory: SimDirectory | undefined; readonly life: number }
+  >();
   /** The own directory of a node that has been given a wrong one. */
   readonly #own = new Map<NodeId, SimDirectory | undefined>();
   readonly #impostors = new Map<NodeId, Impostor>();
@@ -177,13 +178,12 @@ export class Directories {
     const machine = this.#world.machine(node);
     machine.kill();
     const { durable: { length: lastIndex }, hardState: { life = 0 } } = checker.diskOf(node);
-    this.#aside.set(node, machine.disk.exchange(DATA_PATH, this.#aside.get(node)));
+    const other = this.#aside.get(node);
+    this.#aside.set(node, { directory: machine.disk.exchange(DATA_PATH, other?.directory), life });
     // After the cluster was moved, both directories can be of one life. The other is then like an image that was put back.
-    const isSameLife = this.#livesAside.get(node) === life;
-    this.#livesAside.set(node, life);
     this.#forgets(
       node,
-      isSameLife ? { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS } : undefined,
+      other?.life === life ? { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS } : undefined,
     );
   }
 

@@ -13,6 +13,7 @@ import {
   RequestError,
   type Selector,
 } from "../../src/client/mod.ts";
+import { errorResponse } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
@@ -356,16 +357,8 @@ storeTest("a range that is removed in part does not say that nothing was done", 
     for (let i = 0; i < 1_000; i++) writes.set(`k${thousand}.${i}`, "");
     await writes.commit();
   }
-  const refusal = {
-    type: "ErrorResponse",
-    code: "forbidden",
-    outcome: "notDone",
-    retryAfterMs: 0,
-    message: "no",
-    reason: "",
-  } as const;
   let count = 0;
-  cluster.intercept = () => ++count > 1 ? refusal : undefined;
+  cluster.intercept = () => ++count > 1 ? errorResponse("forbidden") : undefined;
   await assertRejects(
     () => client.deleteRange({ prefix: "k" }),
     OutcomeUnknownError,

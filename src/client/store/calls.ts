@@ -28,7 +28,7 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
-import { BadAnswerError, ClientClosedError, RequestError } from "../errors.ts";
+import { BadAnswerError, clientClosed, RequestError } from "../errors.ts";
 import type { CallOptions, MachineCallOptions } from "../options.ts";
 import type { ClientPlatform } from "../platform.ts";
 
@@ -99,7 +99,7 @@ export class StoreCalls {
 
   /** Closes the client. */
   close(): void {
-    this.#closing.abort(new ClientClosedError("the client was closed"));
+    this.#closing.abort(clientClosed());
     this.client.close();
   }
 

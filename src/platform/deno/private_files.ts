@@ -96,7 +96,7 @@ export function followFiles(
       use();
       known = now;
     } catch (error) {
-      if (told !== now) failed(error instanceof Error ? error.message : String(error));
+      if (told !== now) failed(reasonOf(error));
       told = now;
     }
   }, lookMs);

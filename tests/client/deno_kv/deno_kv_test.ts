@@ -4,6 +4,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
+import { errorResponse } from "../fake_server.ts";
 import { StoreCluster } from "../store_cluster.ts";
 import { withPlainVersions } from "./comparison.ts";
 import { MANUAL } from "./manual.ts";
@@ -105,16 +106,7 @@ kvTest("a watch that is cancelled with a change unread ends its subscription", a
 });
 
 kvTest("a watch that can never be served says so", async (kv, cluster) => {
-  cluster.intercept = () => {
-    return {
-      type: "ErrorResponse",
-      code: "forbidden",
-      outcome: "notDone",
-      retryAfterMs: 0,
-      message: "no",
-      reason: "",
-    };
-  };
+  cluster.intercept = () => errorResponse("forbidden");
   await assertRejects(() => kv.watch([["a"]]).getReader().read(), ForbiddenError);
 });
 
