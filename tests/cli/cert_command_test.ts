@@ -5,6 +5,7 @@ import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, asser
 import { DraftyError } from "../../packraft/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { readCredentials } from "../../src/platform/deno/credentials.ts";
+import { altered, CLUSTER, HOME } from "../platform/deno/certificates.ts";
 import { assertSpelling, permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
@@ -191,4 +192,26 @@ certTest("a node refuses a key that TLS cannot use, before it opens a port with 
   });
   Deno.writeTextFileSync(files.cert, made.toString("pem"));
   assertThrows(() => readCredentials(files, NODE_1, Date.now()), DraftyError, "RSA with at least 2048 bits");
+});
+
+certTest("a node refuses a certificate of its own that the other nodes would refuse", async (dir) => {
+  Deno.mkdirSync(dir);
+  const [files, name] = [nodeFiles(dir), { cluster: CLUSTER, node: 1 }];
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  const reading = async (change: Parameters<typeof altered>[1]) => {
+    const { cert, key } = await altered(name, change);
+    Deno.writeTextFileSync(files.ca, HOME.cert);
+    Deno.writeTextFileSync(files.cert, cert);
+    Deno.writeTextFileSync(files.key, key, { mode: 0o600 });
+    return () => readCredentials(files, name, Date.now());
+  };
+  for (
+    const [change, reason] of [
+      [{ extension: new x509.ExtendedKeyUsageExtension([serverAuth]) }, "is not for clients"],
+      [{ extension: new x509.ExtendedKeyUsageExtension([clientAuth]) }, "is not for servers"],
+      [{ extension: new x509.BasicConstraintsExtension(true) }, "is that of an authority"],
+      [{ hash: "SHA-1" }, "is signed with SHA-1"],
+    ] as const
+  ) assertThrows(await reading(change), DraftyError, reason);
+  (await reading({ hash: "SHA-384" }))();
 });

@@ -19,6 +19,9 @@ const { createPrivateKey, X509Certificate: Certificate } = await import("node:cr
 
 const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 const LEAST_RSA_BITS = 2_048;
+/** Object identifiers in DER (RFC 5280, 4.2.1.12): of the list of a certificate's uses, and of the two that a node has. */
+const LIST_OF_USES = "0603551d25";
+const USES = { servers: "06082b06010505070301", clients: "06082b06010505070302" };
 
 /** The paths of the files. */
 export interface CredentialPaths {
@@ -84,9 +87,26 @@ function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): s
   if (Date.parse(own.validFrom) > nowMs) {
     return `the certificate begins on ${own.validFrom} only; is the clock of this machine right?`;
   }
+  const unfitness = unfitnessOf(own);
+  if (unfitness !== undefined) return `the certificate ${unfitness}`;
   if (isUsable(own.publicKey)) return undefined;
   return "the key of the certificate is of a kind that TLS cannot use here; give one of P-256, P-384, P-521, Ed25519, " +
     `or RSA with at least ${LEAST_RSA_BITS} bits and without PSS`;
+}
+
+/**
+ * Why other nodes would refuse the certificate. Open connections outlive a renewal, so such a one would seem to work,
+ * and the cluster would fall apart weeks later.
+ */
+function unfitnessOf(own: X509Certificate): string | undefined {
+  if (own.ca) return "is that of an authority; give one with CA:FALSE";
+  const { signatureAlgorithm = "" } = own as { signatureAlgorithm?: string }; // newer than Deno's types
+  if (/sha1/i.test(signatureAlgorithm)) return "is signed with SHA-1; give one with SHA-256";
+  // Deno does not tell the uses. Five bytes and more are not found by chance.
+  const has = (identifier: string) => own.raw.includes(identifier, 0, "hex");
+  const [missing] = Object.entries(USES).find(([, use]) => has(LIST_OF_USES) && !has(use)) ?? [];
+  if (missing === undefined) return undefined;
+  return `is not for ${missing}, and a node is server and client; give one with extendedKeyUsage = serverAuth, clientAuth`;
 }
 
 /** Deno takes some other keys at first, and fails only when it opens the port for HTTPS. */

@@ -37,10 +37,18 @@ export async function forged(name: CertifiedName): Promise<KeyPair> {
 }
 
 /** From the trusted authority, but for servers only, as tools for web servers make them. */
-export async function serverOnly(name: CertifiedName): Promise<KeyPair> {
+export function serverOnly(name: CertifiedName): Promise<KeyPair> {
+  return altered(name, { extension: new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]) });
+}
+
+/** From the trusted authority, with another hash or another extension of the same type than `drafty cert` gives it. */
+export async function altered(
+  name: CertifiedName,
+  { extension, hash = "SHA-256" }: { extension?: x509.Extension; hash?: string },
+): Promise<KeyPair> {
   const { cert, key } = await certified(name);
   const usual = new x509.X509Certificate(cert);
-  const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+  const algorithm = { name: "ECDSA", namedCurve: "P-256", hash };
   const made = await x509.X509CertificateGenerator.create({
     subject: usual.subject,
     issuer: usual.issuer,
@@ -55,11 +63,7 @@ export async function serverOnly(name: CertifiedName): Promise<KeyPair> {
       false,
       ["sign"],
     ),
-    extensions: usual.extensions.map((extension) =>
-      extension instanceof x509.ExtendedKeyUsageExtension
-        ? new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth])
-        : extension
-    ),
+    extensions: usual.extensions.map((found) => found.type === extension?.type ? extension : found),
   });
   return { cert: made.toString("pem"), key };
 }
