@@ -187,6 +187,10 @@ export type ExplainResponse = {
   readonly transferTo: number;
   /** Only a node that stands for election reports these. */
   readonly votes: readonly VoteReport[];
+  /** The longest election timeout of this node. A shorter silence is usual in an idle cluster. */
+  readonly electionTimeoutMs: number;
+  /** Whether it has not known for long what is committed, so that it can serve no linearizable read. */
+  readonly isOutOfTouch: boolean;
   /** Problems of this node that need attention, in words that follow "node 1: ". */
   readonly warnings?: readonly string[];
   /** The name of its state machine; absent for the key-value store. */
@@ -365,6 +369,8 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         followers: list(FOLLOWER_REPORT, { max: MAX_MEMBERS }),
         transferTo: varint,
         votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
+        electionTimeoutMs: varint,
+        isOutOfTouch: bool,
         warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
       }),

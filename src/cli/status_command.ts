@@ -90,6 +90,11 @@ function troubleOf(statuses: readonly NodeStatus[], committed: number): string |
     const missing = committed - (lastApplied ?? 0);
     if (missing > 0) return `node ${node} lags by ${missing} entries`;
   }
+  // In an idle cluster such a follower lacks nothing. But it would not make a majority when the next node is stopped.
+  for (const { node, silentFollowers } of members) {
+    const silent = members.find((other) => silentFollowers?.includes(other.node ?? 0));
+    if (silent !== undefined) return `node ${node} leads, and does not hear node ${silent.node}`;
+  }
   return undefined;
 }
 

@@ -36,7 +36,7 @@ export class Sightings {
   readonly #startMs: number;
   readonly #traffic = new Map<number, Traffic>();
   readonly #events: EventReport[] = [];
-  /** When a leader was last heard; undefined if none ever was. */
+  /** When a leader was last heard, or this node last led; undefined if neither ever happened. */
   #leaderHeardMs: number | undefined;
 
   /**
@@ -65,6 +65,7 @@ export class Sightings {
   happened(event: ReplicaEvent): void {
     if (!KEPT.has(event.kind)) return;
     const kind = event.kind === "role" ? kindOfRole(event) : event.kind;
+    if (kind === "resigned") this.#leaderHeardMs = this.#clock.now();
     const leaderlessMs = kind === "elected" && this.#leaderHeardMs !== undefined
       ? Math.round(this.#clock.now() - this.#leaderHeardMs)
       : 0;

@@ -26,7 +26,7 @@ export interface Claim {
   readonly by: readonly NodeReport[];
 }
 
-/** Many heartbeats come in this time. If a node is silent for so long, it has a problem. */
+/** A shorter silence is not worth a word, however short the election timeout is. */
 const LONG_MS = 1_000;
 
 export class ClusterView {
@@ -117,13 +117,19 @@ export function peerAddressOf({ configuration }: NodeReport, node: number): stri
   return member === undefined ? "no address" : nameOf({ host: member.host, port: member.peerPort });
 }
 
-export function isSilent({ silentMs }: Pick<FollowerReport, "silentMs">): boolean {
-  return isLong(silentMs);
+/** Whether a node has not heard from another for so long that something is wrong. */
+export function isSilent({ silentMs }: Pick<FollowerReport, "silentMs">, to: NodeReport): boolean {
+  return isLong(silentMs, to);
 }
 
-/** Whether many messages should have been exchanged in this time. */
-export function isLong(ms: number): boolean {
-  return ms >= LONG_MS;
+/** Whether this node should have exchanged several messages in this time. An idle follower answers only twice in it. */
+export function isLong(ms: number, { electionTimeoutMs }: NodeReport): boolean {
+  return ms >= Math.max(LONG_MS, electionTimeoutMs);
+}
+
+/** The followers from which a node, if it leads, has not heard for long. */
+export function silentFollowersOf(report: NodeReport): FollowerReport[] {
+  return report.followers.filter((follower) => isSilent(follower, report));
 }
 
 function newestClaim(reports: readonly NodeReport[]): Claim | undefined {

@@ -17,7 +17,7 @@ export function explainFollowers(view: ClusterView, leader: NodeReport): string[
   const { followers } = leader;
   if (followers.length === 0) return [`node ${leader.node} is the only member`];
   const isWell = (follower: FollowerReport) =>
-    follower.role === "voter" && !isSilent(follower) && lackOf(view, leader, follower) === 0 &&
+    follower.role === "voter" && !isSilent(follower, leader) && lackOf(view, leader, follower) === 0 &&
     follower.mode !== "snapshot" && view.missingAt(follower.id) === undefined;
   const healthy = followers.filter(isWell);
   const well = healthy.map(({ id }) => id);
@@ -34,7 +34,8 @@ export function explainFollowers(view: ClusterView, leader: NodeReport): string[
 /** A sentence if the leader hears from too few voters. */
 function explainQuorum(view: ClusterView, leader: NodeReport): string[] {
   const heard = view.voters.filter((voter) =>
-    voter === leader.node || leader.followers.some((follower) => follower.id === voter && !isSilent(follower))
+    voter === leader.node ||
+    leader.followers.some((follower) => follower.id === voter && !isSilent(follower, leader))
   );
   if (heard.length >= view.quorum) return [];
   return [
@@ -71,7 +72,7 @@ function stateOf(view: ClusterView, leader: NodeReport, follower: FollowerReport
     const here = address === undefined ? "answers here, but" : `does not answer at ${address}, and`;
     return `${here} node ${leader.node}, the leader, has not heard from it yet`;
   }
-  if (isSilent(follower)) {
+  if (isSilent(follower, leader)) {
     return address === undefined
       ? `answers here, but node ${leader.node} has heard nothing from it for ${silence}, and looks for it at ${
         peerAddressOf(leader, follower.id)

@@ -14,6 +14,7 @@ import {
   reportOf,
   type Target,
 } from "./cluster_reports.ts";
+import { silentFollowersOf } from "./cluster_view.ts";
 
 /** The row of a node in the table. Unknown values are null; for an unreachable node these are all. */
 export interface NodeStatus {
@@ -30,6 +31,8 @@ export interface NodeStatus {
   readonly commitIndex: number | null;
   readonly lastApplied: number | null;
   readonly leader: number | null;
+  /** The members from which it has not heard for long, if it leads. */
+  readonly silentFollowers: readonly number[] | null;
   readonly version: string | null;
   /** The name of its state machine, unless that is the key-value store, and the last level that it knows of it. */
   readonly machine: string | null;
@@ -104,6 +107,7 @@ function statusFrom(
     commitIndex,
     lastApplied,
     leader: leader === 0 ? null : leader,
+    silentFollowers: role === "leader" ? silentFollowersOf(report).map(({ id }) => id) : null,
     version: host?.version ?? null,
     machine: host?.machine ?? null,
     machineVersion: host?.machineVersion ?? null,
@@ -138,6 +142,7 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   commitIndex: null,
   lastApplied: null,
   leader: null,
+  silentFollowers: null,
   version: null,
   machine: null,
   machineVersion: null,

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeReport } from "./cluster_reports.ts";
-import { isLong, isSilent } from "./cluster_view.ts";
+import { isLong, silentFollowersOf } from "./cluster_view.ts";
 import { duration, reasonText } from "./phrases.ts";
 
 /** Why this node cannot serve reads and writes now, in one sentence; undefined if it can. */
@@ -15,12 +15,15 @@ export function unreadinessOf(report: NodeReport): string | undefined {
   if (isDiskFull) return `the disk of node ${node} is full: it takes no new entries until there is room`;
   if (role === "leader") return hasMajority(report) ? undefined : `node ${node} leads, but hears no majority`;
   if (leader === 0) return `node ${node} knows no leader: writes and linearizable reads wait for one`;
-  if (!isLong(leaderSilentMs)) return undefined;
-  return `node ${node} has not heard from its leader, node ${leader}, for ${duration(leaderSilentMs)}`;
+  if (isLong(leaderSilentMs, report)) {
+    return `node ${node} has not heard from its leader, node ${leader}, for ${duration(leaderSilentMs)}`;
+  }
+  if (!report.isOutOfTouch) return undefined;
+  return `node ${node} hears its leader, node ${leader}, but is far behind it or is not heard by it`;
 }
 
-function hasMajority({ followers, configuration: { members } }: NodeReport): boolean {
-  const voters = members.filter(({ role }) => role === "voter");
-  const silent = followers.filter((follower) => follower.role === "voter" && isSilent(follower));
+function hasMajority(report: NodeReport): boolean {
+  const voters = report.configuration.members.filter(({ role }) => role === "voter");
+  const silent = silentFollowersOf(report).filter(({ role }) => role === "voter");
   return silent.length < voters.length / 2;
 }

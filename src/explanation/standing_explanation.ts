@@ -63,9 +63,9 @@ function answersTo(
 }
 
 /** The nodes that answer here, but have not answered this node's request for votes for long. */
-function unheardBy(view: ClusterView, { votes, roleMs }: NodeReport): number[] {
-  if (!isLong(roleMs)) return [];
-  return votes.filter(({ id, answer }) => answer === "none" && view.reportOf(id) !== undefined)
+function unheardBy(view: ClusterView, report: NodeReport): number[] {
+  if (!isLong(report.roleMs, report)) return [];
+  return report.votes.filter(({ id, answer }) => answer === "none" && view.reportOf(id) !== undefined)
     .map(({ id }) => id);
 }
 

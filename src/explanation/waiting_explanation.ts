@@ -53,8 +53,8 @@ function whyLacking(view: ClusterView, leader: NodeReport, lacking: readonly num
   const followers = leader.followers.filter(({ id }) => lacking.includes(id));
   const rejoining = view.reports.filter(({ node, role }) => role === "rejoining" && lacking.includes(node));
   const others = followers.filter(({ id }) => !rejoining.some(({ node }) => node === id));
-  const silent = others.filter(isSilent).map(({ id }) => id);
-  const lagging = others.filter((follower) => !isSilent(follower)).map(({ id }) => id);
+  const silent = others.filter((follower) => isSilent(follower, leader)).map(({ id }) => id);
+  const lagging = others.filter((follower) => !isSilent(follower, leader)).map(({ id }) => id);
   const parts: string[] = [];
   if (lacking.includes(leader.node)) {
     const why = leader.isDiskFull ? "is full" : `has entries up to ${leader.durableIndex} only`;

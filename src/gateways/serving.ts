@@ -151,7 +151,8 @@ async function openDoor(
   const page = pageOf(
     { node: options.node, address: { host, port: clientPort } },
     platform,
-    databases,
+    databases &&
+      { counter: databases, identify: ({ request, peerHost }) => callers.identityOf(request, peerHost) },
     options.adviseOnCluster,
   );
   let listener: HttpListener | undefined;

@@ -5,7 +5,7 @@
  */
 import type { Member } from "../../packraft/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
-import { ClusterView, isLong, isSilent } from "../explanation/cluster_view.ts";
+import { ClusterView, isLong, isSilent, silentFollowersOf } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
 import { keyCountOf } from "../explanation/node_status.ts";
@@ -16,6 +16,9 @@ import { pacesOf } from "./paces.ts";
 import type { Deafness, NodeDetails, NodePicture, Picture } from "./picture.ts";
 import { timelineOf } from "./timeline.ts";
 import { verdictOn } from "./verdict.ts";
+
+/** An idle follower learns that it is current only from answers that go round, and is asked for few. */
+const USUAL_AGE_TIMEOUTS = 3;
 
 /** A node, and what it said: an `AskedNode` is one. */
 export interface Asked {
@@ -71,7 +74,7 @@ export function pictureOf(
     wallMs,
     clusterId: first?.host.clusterId ?? "",
     clusterUid: first?.host.clusterUid ?? "",
-    verdict: verdictOn(nodes, view.leader?.node ?? 0),
+    verdict: verdictOn(nodes, view.leader?.node ?? 0, deafness),
     leader: view.leader?.node ?? 0,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
     sentences: explainCluster(cluster, advise),
@@ -130,6 +133,7 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
     },
     lagEntries,
     ageMs: sight.isAgeKnown ? sight.ageMs : null,
+    isOld: isLong(sight.ageMs, report) && sight.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
     keyCount: keyCountOf(host),
     dataBytes: host.dataBytes,
     freeBytes: host.freeBytes === 0 && !isDiskFull ? null : host.freeBytes,
@@ -142,17 +146,19 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
 }
 
 /** The nodes that this one should have heard by now: its leader, its followers, or those whose votes it wants. */
-function deafnessOf(
-  { node, role, leader, leaderSilentMs, followers, votes }: NodeReport,
-  answer?: NodeAnswer,
-): Deafness[] {
+function deafnessOf(report: NodeReport, answer?: NodeAnswer): Deafness[] {
+  const { node, role, leader, leaderSilentMs, votes } = report;
   if (role === "leader") {
-    return followers.filter(isSilent).map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
+    return silentFollowersOf(report).map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
   }
   if (role === "follower") {
-    return leader !== 0 && isLong(leaderSilentMs) ? [{ node, to: leader, forMs: leaderSilentMs }] : [];
+    return leader !== 0 && isLong(leaderSilentMs, report)
+      ? [{ node, to: leader, forMs: leaderSilentMs }]
+      : [];
   }
   const unheard = votes.filter(({ answer }) => answer === "none").map(({ id }) => id);
-  return (answer?.sight.traffic ?? []).filter((traffic) => unheard.includes(traffic.id) && isSilent(traffic))
+  return (answer?.sight.traffic ?? []).filter((traffic) =>
+    unheard.includes(traffic.id) && isSilent(traffic, report)
+  )
     .map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
 }

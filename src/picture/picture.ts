@@ -64,6 +64,8 @@ export interface NodeDetails {
   readonly lagEntries: number;
   /** How old its state may be; null if nobody can tell. */
   readonly ageMs: number | null;
+  /** Whether that is more than in a healthy cluster. */
+  readonly isOld: boolean;
   /** Null for a state machine that counts nothing. */
   readonly keyCount: number | null;
   readonly dataBytes: number;

@@ -4,9 +4,13 @@
  * @module
  */
 import { capital, counted, nodeList } from "../explanation/phrases.ts";
-import type { NodePicture, Verdict } from "./picture.ts";
+import type { Deafness, NodePicture, Verdict } from "./picture.ts";
 
-export function verdictOn(nodes: readonly NodePicture[], leader: number): Verdict {
+export function verdictOn(
+  nodes: readonly NodePicture[],
+  leader: number,
+  deafness: readonly Deafness[],
+): Verdict {
   const members = nodes.filter(({ member }) => member !== null);
   const ids = (those: readonly NodePicture[]) => nodeList(those.map(({ node }) => node));
   if (nodes.every(({ report }) => report === null)) return { mood: "down", text: "No node answers" };
@@ -39,5 +43,7 @@ export function verdictOn(nodes: readonly NodePicture[], leader: number): Verdic
       text: `${capital(ids(lagging))} ${lagging.length === 1 ? "lags" : "lag"} by ${entries}`,
     };
   }
+  const [deaf] = deafness;
+  if (deaf !== undefined) return { mood: "uneasy", text: `Node ${deaf.node} does not hear node ${deaf.to}` };
   return { mood: "well", text: "All is well" };
 }

@@ -194,6 +194,11 @@ export class RaftServer {
     return this.#state.role.name === "leader";
   }
 
+  /** The server's own time. It leaves out the time in which the process stood still. */
+  get nowMs(): number {
+    return this.#state.nowMs;
+  }
+
   get life(): number {
     return this.#state.life;
   }
@@ -279,6 +284,7 @@ export class RaftServer {
       part: role,
       ageMs: ageMsOf(state),
       isOutOfTouch: isOutOfTouch(state),
+      electionTimeoutMs: state.options.electionTimeoutMs.max,
       nowMs: state.nowMs,
     };
   }

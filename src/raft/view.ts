@@ -38,6 +38,8 @@ export interface RaftView {
   readonly ageMs: number | undefined;
   /** Whether the state is so old that the others may have gone on without this server. */
   readonly isOutOfTouch: boolean;
+  /** The longest election timeout. */
+  readonly electionTimeoutMs: number;
   /** The server's own time, for comparison with the times in here. */
   readonly nowMs: number;
 }

@@ -7,7 +7,7 @@
 import type { ClientRequestOf } from "../../packraft/mod.ts";
 import type { MemberChange, Refused, Transferred } from "../raft/mod.ts";
 import { type ForServer, type RequestDesk, WHAT_IS_AWAITED } from "./asked.ts";
-import { membersOf, refusalOfId, shuttingDown } from "./responses.ts";
+import { membersOf, refusalOfMember, shuttingDown } from "./responses.ts";
 import { type WaitingRequest, Writes } from "./waiting_writes.ts";
 
 export class ClusterRequests<Asker> {
@@ -33,7 +33,7 @@ export class ClusterRequests<Asker> {
 
   handle(asker: Asker, request: ForServer): void {
     const { raft, answer, refusalOfMore, nextToken } = this.#desk;
-    const refusal = refusalOfId(request) ?? refusalOfMore();
+    const refusal = refusalOfMember(request) ?? refusalOfMore();
     if (refusal !== undefined) return answer(asker, [refusal]);
     const token = nextToken();
     this.#asked.set(token, { asker, type: request.type });

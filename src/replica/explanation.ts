@@ -60,6 +60,8 @@ export function explanationOf(
     followers: followersOf(view),
     transferTo: part.name === "leader" ? part.transfer?.to ?? 0 : 0,
     votes: votesOf(view),
+    electionTimeoutMs: Math.ceil(view.electionTimeoutMs),
+    isOutOfTouch: view.isOutOfTouch,
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(cut) }),
     ...(machine === KEY_VALUE_NAME ? {} : { machine }),
   };

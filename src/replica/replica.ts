@@ -120,7 +120,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         if (output.subscribed === undefined) output.answer(asker, [news.end()]);
         else output.subscribed(asker, news);
       },
-    }, nowMs);
+    });
   }
 
   get store(): State {
@@ -347,7 +347,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** Applies what is committed, answers, and all else that nobody waits for at a disk. */
   #finish(ready: Ready): void {
-    for (const accepted of ready.accepted) this.#requests.accepted(accepted, this.#nowMs);
+    for (const accepted of ready.accepted) this.#requests.accepted(accepted);
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
     for (const refused of ready.refused) this.#requests.refused(refused);
@@ -444,6 +444,6 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   #tell(event: ReplicaEvent): void {
     this.#output.tell(event);
-    if (event.kind === "role") this.#requests.noteRole(event, this.#nowMs);
+    if (event.kind === "role") this.#requests.noteRole(event);
   }
 }

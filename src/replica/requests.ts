@@ -43,16 +43,16 @@ export class Requests<Asker> {
   readonly cluster: ClusterRequests<Asker>;
   readonly #options: RequestsOptions<Asker>;
   readonly #raft: RaftServer;
-  /** Why this node has its role, and since when. */
+  /** Why this node has its role, and since when. Times are the server's, since reports compare them with its others. */
   #roleReason = "it has just started";
   #roleSinceMs: number;
   #nextToken = 1;
   #isStopping = false;
 
-  constructor(options: RequestsOptions<Asker>, nowMs: number) {
+  constructor(options: RequestsOptions<Asker>) {
     this.#options = options;
     this.#raft = options.raft;
-    this.#roleSinceMs = nowMs;
+    this.#roleSinceMs = this.#raft.nowMs;
     const desk = {
       ...options,
       nextToken: () => this.#nextToken++,
@@ -140,9 +140,9 @@ export class Requests<Asker> {
 
   // ---------------------------------------------------------------------- what the server has made of them
 
-  accepted(accepted: Accepted, nowMs: number): void {
+  accepted(accepted: Accepted): void {
     const writes = this.writes.take(accepted.token) ?? this.cluster.takeAsWrites(accepted.token);
-    if (writes !== undefined) this.writes.accepted(writes, accepted, nowMs);
+    if (writes !== undefined) this.writes.accepted(writes, accepted, this.#raft.nowMs);
   }
 
   refused(refused: Refused): void {
@@ -158,9 +158,9 @@ export class Requests<Asker> {
     if (!this.reads.readable(token)) this.cluster.readable(token);
   }
 
-  noteRole({ from, reason }: Extract<RaftEvent, { kind: "role" }>, nowMs: number): void {
+  noteRole({ from, reason }: Extract<RaftEvent, { kind: "role" }>): void {
     this.#roleReason = reason;
-    this.#roleSinceMs = nowMs;
+    this.#roleSinceMs = this.#raft.nowMs;
     if (from === "leader") this.writes.loseLeadership();
   }
 

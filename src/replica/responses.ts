@@ -180,15 +180,14 @@ export function badSession(
 }
 
 /** The refusal of a member to which no node would listen. */
-export function refusalOfId(request: ClientRequest): ClientResponse | undefined {
-  if (request.type !== "ChangeMembersRequest" || request.id <= MAX_NODE_ID) return undefined;
-  return error(
-    "badRequest",
-    "notDone",
-    0,
-    `${request.id} is not an id; give one up to ${MAX_NODE_ID}`,
-    "badId",
-  );
+export function refusalOfMember(request: ClientRequest): ClientResponse | undefined {
+  if (request.type !== "ChangeMembersRequest") return undefined;
+  const bad = (message: string, reason: string) => error("badRequest", "notDone", 0, message, reason);
+  const { id, host } = request;
+  if (id > MAX_NODE_ID) return bad(`${id} is not an id; give one up to ${MAX_NODE_ID}`, "badId");
+  // Every node would write it into its log, and every list of members onto a terminal.
+  if (!/[\p{C}\s]/u.test(host)) return undefined;
+  return bad("the host holds a space or a control character; give a host name or an IP address", "badHost");
 }
 
 /** The refusal of puts that cannot go into one entry together; undefined if they can. */

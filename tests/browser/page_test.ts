@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
+import { writeTokens } from "../gateways/token_files.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 
@@ -46,5 +47,48 @@ browserTest(
     await page.keyboard.press("Escape");
     await page.getByRole("img", { name: new RegExp(`node ${next} leads`) }).waitFor();
     assertEquals((await store.cluster.ping()).leader, next);
+  },
+);
+
+browserTest(
+  "a token for some keys shows these, also if it was pasted with an unseen character",
+  async (browser) => {
+    const folder = Deno.makeTempDirSync({ prefix: "drafty-page-" });
+    try {
+      await writeTokens(`${folder}/tokens.toml`, [
+        { name: "boss", role: "admin", token: "for-all" },
+        { name: "shop", role: "read", token: "for-shop", prefix: "shop/" },
+      ]);
+      await using cluster = new HttpCluster(1, `[access]\ntokens = "${folder}/tokens.toml"`);
+      await cluster.start(1);
+      await using store = await connect(`127.0.0.1:${cluster.servers[0]?.port}`, { token: "for-all" });
+      await store.put("shop/colour", "green");
+      await store.put("bank/pin", "1234");
+
+      const page = await openPage(browser);
+      await page.goto(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`);
+      await page.getByLabel(/those who have a token/).fill("for-shop\u200b");
+      await page.getByRole("button", { name: "Look" }).click();
+      await page.getByRole("button", { name: "Plain keys under shop/" }).click();
+      await page.getByRole("row", { name: "shop/colour green" }).waitFor();
+      assertEquals(await page.getByText("bank/pin").count(), 0);
+      await page.getByLabel("Show changes as they happen").check();
+      const changed = page.getByRole("listitem").filter({ hasText: "shop/colour red" });
+      await eventually("the page to show a change", PATIENCE_MS, async () => {
+        await store.put("shop/colour", "red");
+        await page.waitForTimeout(200);
+        return await changed.count() > 0;
+      });
+
+      // The answer to an action does not come.
+      await page.evaluate('sessionStorage.setItem("drafty token", "for-all")');
+      await page.route("**/page/snapshot", (route) => route.abort());
+      await page.reload();
+      await page.getByRole("button", { name: "Take a snapshot" }).click();
+      await page.getByRole("dialog").getByRole("button", { name: "Take a snapshot" }).click();
+      await page.getByText("It may have been done").waitFor();
+    } finally {
+      Deno.removeSync(folder, { recursive: true });
+    }
   },
 );

@@ -4,7 +4,7 @@ import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { permitted, run, runWith } from "./capture.ts";
-import { answerOf, leader, member, report, voters } from "../explanation/node_reports.ts";
+import { answerOf, follower, leader, member, report, voters } from "../explanation/node_reports.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
@@ -102,6 +102,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     commit_index: 57,
     last_applied: 57,
     leader: 1,
+    silent_followers: [],
     version: "0.1.0",
     machine: null,
     machine_version: null,
@@ -123,6 +124,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     commit_index: null,
     last_applied: null,
     leader: null,
+    silent_followers: null,
     version: null,
     machine: null,
     machine_version: null,
@@ -231,4 +233,34 @@ statusTest("colours say how a node is", async ({ config }) => {
   for (const cell of [`${green}leader`, `${red}down`, `${yellow}rejoining`]) {
     assertStringIncludes(out, cell, err);
   }
+});
+
+Deno.test({
+  name: named("client status --wait healthy goes on waiting while the leader does not hear a follower"),
+  ignore: !isAllowed,
+  async fn() {
+    let silentMs = 5_000;
+    const servers: FakeServer[] = [1, 2].map((node) =>
+      new FakeServer((request) => {
+        const members = servers.map(({ address }, at) => member(at + 1, { clientPort: address.port }));
+        const own = node === 1 ? leader({ leader: 1, followers: [follower(2, { silentMs })] }) : report(2);
+        return answerOf(request, { ...own, configuration: { ...voters(2), members } });
+      })
+    );
+    const config = Deno.makeTempFileSync({ suffix: ".toml" });
+    const port = servers[0]?.address.port;
+    Deno.writeTextFileSync(
+      config,
+      `[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = ${port}\n`,
+    );
+    const wait = () => run("client", "--config", config, "status", "--wait", "healthy", "--timeout", "2s");
+    try {
+      assertStringIncludes((await wait()).err, "node 1 leads, and does not hear node 2");
+      silentMs = 20;
+      assertEquals((await wait()).exitCode, 0);
+    } finally {
+      Deno.removeSync(config);
+      await Promise.all(servers.map((server) => server.stop()));
+    }
+  },
 });

@@ -82,3 +82,21 @@ Deno.test("whoever claims to be a node takes the place of the one that was heard
   const { traffic } = sightings.report(VIEW);
   assertEquals([traffic.length, traffic[0]?.id], [MAX_MEMBERS, 5]);
 });
+
+Deno.test("the time for which a node led itself is no time without a leader", () => {
+  let nowMs = 0;
+  const sightings = new Sightings({ now: () => nowMs, wallNow: () => nowMs });
+  sightings.received(2, appendRequest({ term: 1 }));
+  sightings.happened(elected(2));
+  nowMs = 20_000;
+  sightings.happened({
+    kind: "role",
+    from: "leader",
+    to: "follower",
+    term: 2,
+    reason: "it hears no majority",
+  });
+  nowMs = 21_800;
+  sightings.happened(elected(3));
+  assertEquals(sightings.report(VIEW).events.at(-1)?.leaderlessMs, 1_800);
+});

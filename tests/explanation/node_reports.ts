@@ -57,6 +57,8 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     followers: [],
     transferTo: 0,
     votes: [],
+    electionTimeoutMs: 270,
+    isOutOfTouch: false,
     ...fields,
   };
 }

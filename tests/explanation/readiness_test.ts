@@ -33,3 +33,21 @@ Deno.test("a node that is not ready says why in one sentence", () => {
   const others = { ...voters(2), members: [member(1), member(2)] };
   assertEquals(unreadinessOf(report(3, { configuration: others })), "node 3 is no member of its cluster");
 });
+
+Deno.test("with long election timeouts, the silence of an idle cluster is no trouble", () => {
+  const slow = { electionTimeoutMs: 10_000 };
+  const after = (silentMs: number) => [2, 3].map((id) => follower(id, { silentMs }));
+  assertEquals(unreadinessOf(leader({ ...slow, followers: after(4_000) })), undefined);
+  assertEquals(unreadinessOf(report(2, { ...slow, leaderSilentMs: 2_000 })), undefined);
+  assertEquals(
+    unreadinessOf(leader({ ...slow, followers: after(10_000) })),
+    "node 1 leads, but hears no majority",
+  );
+});
+
+Deno.test("a follower that hears its leader is not ready if it cannot learn what is committed", () => {
+  assertEquals(
+    unreadinessOf(report(2, { isOutOfTouch: true })),
+    "node 2 hears its leader, node 1, but is far behind it or is not heard by it",
+  );
+});

@@ -32,6 +32,7 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
     commit_index: commitIndex,
     last_applied: commitIndex,
     leader: 1,
+    silent_followers: [],
     machine: null,
     machine_version: null,
     needs_version: null,

@@ -12,7 +12,8 @@ const HOST = "127.0.0.1";
 
 /** The page of a node, with a way to it that the test can see. */
 function pageAt(node: HttpNode, platform: ClientPlatform, door?: Door) {
-  const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform, door?.gateway);
+  const store = door && { counter: door.gateway, identify: () => undefined };
+  const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform, store);
   return async (path: string, exchange = exchangeWith(HOST)) => {
     const visit = { request: new Request(`http://${HOST}${path}`), path, peerHost: HOST };
     return await page.routes.find((route) => route.path === path)?.answer(visit, exchange);

@@ -1,6 +1,7 @@
 /** What the page reads and does, asked as the page asks it. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
+import { shownValue } from "../../src/gateways/page/shown_pairs.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { HttpNode } from "./http_node.ts";
 
@@ -42,4 +43,11 @@ testOnLoopback("only the page's own code can make the node do something", async 
   assertEquals([wrong.status, await wrong.text()], [400, 'node is "1"; give a whole number\n']);
   const own = await post({ "x-drafty-page": "yes" }, { node: 1 });
   assertMatch(await own.text(), /Node 1 has a snapshot up to entry \d+/);
+});
+
+Deno.test("a long text is shown as text, and as cut, however many bytes its characters have", () => {
+  for (const character of ["x", "я", "漢", "🦕"]) {
+    const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
+    assertMatch(shownValue({ value, encoding: "bytes" }), new RegExp(`^\\.(${character})+.?…$`));
+  }
 });

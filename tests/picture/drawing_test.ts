@@ -101,3 +101,16 @@ Deno.test("an empty store has 0 keys, and a state machine that counts nothing ha
   assertEquals(countOf({ keyCount: 0, machine: "counter" }), null);
   assertEquals(countOf({ keyCount: 7, machine: "queue" }), 7);
 });
+
+Deno.test("all is not well while the leader does not hear a follower that hears it", () => {
+  const cluster = (electionTimeoutMs: number) =>
+    picture([
+      answer(leader({ electionTimeoutMs, followers: [follower(2), follower(3, { silentMs: 4_000 })] })),
+      answer(report(2, { electionTimeoutMs })),
+      answer(report(3, { electionTimeoutMs }), { ageMs: 4_000 }),
+    ]);
+  const [quick, slow] = [cluster(270), cluster(10_000)];
+  assertEquals(quick.verdict, { mood: "uneasy", text: "Node 1 does not hear node 3" });
+  assertEquals(quick.nodes.map(({ report }) => report?.isOld), [false, false, true]);
+  assertEquals([slow.verdict.mood, slow.deafness, slow.nodes[2]?.report?.isOld], ["well", [], false]);
+});

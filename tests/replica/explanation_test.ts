@@ -4,7 +4,7 @@ import { type ClientResponseOf, encodePacket, type VoteRefusal } from "../../pac
 import { REJOIN_REASONS } from "../../src/raft/rejoin.ts";
 import { explanationOf } from "../../src/replica/explanation.ts";
 import { Fixture } from "./fixture.ts";
-import { acknowledgement, appendRequest, configurationOf } from "./options.ts";
+import { acknowledgement, appendRequest, configurationOf, raftOptionsOf } from "./options.ts";
 
 const VOTERS = [1, 2, 3];
 const CIRCUMSTANCES = {
@@ -48,6 +48,8 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     followers: [],
     transferTo: 0,
     votes: [],
+    electionTimeoutMs: raftOptionsOf(VOTERS).electionTimeoutMs.max,
+    isOutOfTouch: false,
   });
 });
 
@@ -182,4 +184,16 @@ Deno.test("a node answers while it has no leader, while too much is under way, a
   assertEquals(explain(fixture).role, "leader");
   fixture.replica.stop();
   assertEquals(explain(fixture).role, "leader");
+});
+
+Deno.test("a node that once stood still counts the time of its role and of its writes as before", () => {
+  const fixture = new Fixture(VOTERS);
+  fixture.replica.flush();
+  fixture.standStill(6_000);
+  fixture.leadSettled();
+  fixture.put("w", 1);
+  fixture.replica.flush();
+  fixture.wait(20);
+  const { roleMs, oldestWriteMs } = explain(fixture);
+  assertEquals([roleMs, oldestWriteMs], [20, 20]);
 });

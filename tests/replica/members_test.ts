@@ -253,3 +253,8 @@ Deno.test("an id that no node would listen to is not registered", () => {
     "65536 is not an id; give one up to 65535",
   );
 });
+
+Deno.test("a host that would write to terminals is not registered", () => {
+  const answer = settled().ask("a", { ...register(4), host: "a\x1b[2J" });
+  assertEquals(answer?.type === "ErrorResponse" && answer.reason, "badHost");
+});

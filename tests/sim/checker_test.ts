@@ -50,6 +50,7 @@ function viewOf(
     lastApplied,
     snapshot: { index: 0, term: 0 },
     life: 0,
+    electionTimeoutMs: 270,
     log: {
       base: { index: 0, term: 0 },
       termAt: (index) => index === 0 ? 0 : entries[index - 1]?.term,

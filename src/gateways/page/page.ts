@@ -14,6 +14,7 @@ import { type AnswerCounter, fewAtOnce, type Route, sentence } from "../http/mod
 import { actionRoutes } from "./action_routes.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
+import type { Identify } from "./visitor.ts";
 import { Watchers } from "./watchers.ts";
 
 /** Nothing comes from elsewhere, nothing goes there, and nobody can put the page into a frame. */
@@ -36,12 +37,12 @@ export interface Page {
 
 /**
  * @param self the node that has the page
- * @param counter undefined on a node whose state machine has no keys to show
+ * @param store undefined on a node whose state machine has no keys to show
  */
 export function pageOf(
   self: Target,
   platform: ClientPlatform,
-  counter?: AnswerCounter,
+  store?: { readonly counter: AnswerCounter; readonly identify: Identify },
   advise?: ClusterAdviser,
 ): Page {
   const watchers = new Watchers(self, platform, advise);
@@ -64,7 +65,7 @@ export function pageOf(
       audience: "admin",
       answer: () => new Response(null, { status: 204 }),
     },
-    ...storeRoutes({ ...way, counter }),
+    ...storeRoutes({ ...way, counter: store?.counter }, store?.identify),
     ...fewAtOnce(MAX_ACTIONS, actionRoutes(way)),
     {
       path: "/page/*",

@@ -18,6 +18,8 @@ export interface ShownPair {
 
 /** A longer value is cut: the page is for looking, and a value may have a megabyte. */
 const MAX_CHARACTERS = 2_000;
+/** In UTF-8. */
+const MAX_CHARACTER_BYTES = 4;
 /** A text may be longer than its value by about this much. Much more would hold up the node for seconds. */
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** `Deno.inspect` names the parts at this depth, and shows nothing of what is in them. */
@@ -37,9 +39,18 @@ export function shownKey(space: string, key: Uint8Array): string {
 }
 
 export function shownValue({ value, encoding }: EncodedValue): string {
-  if (encoding === "bytes") return cut(shownBytes(value.subarray(0, MAX_CHARACTERS * 2)));
+  if (encoding === "bytes") return cut(shownBytes(beginningOf(value)));
   if (encoding === "v8") return shownV8(value);
   return `${new DataView(value.buffer, value.byteOffset).getBigUint64(0, true)}`;
+}
+
+/** Enough bytes for more characters than are shown. They end between two characters, or text would look like bytes. */
+function beginningOf(value: Uint8Array): Uint8Array {
+  const least = MAX_CHARACTER_BYTES * (MAX_CHARACTERS + 1);
+  const goesOn = (at: number) => ((value[at] ?? 0) & 0xc0) === 0x80;
+  let end = least;
+  while (end < least + MAX_CHARACTER_BYTES && goesOn(end)) end++;
+  return value.subarray(0, end);
 }
 
 function shownV8(value: Uint8Array): string {

@@ -4,11 +4,14 @@
  * @module
  */
 import { versionstampOf } from "../../../packraft/mod.ts";
+import type { Scope } from "../../access/mod.ts";
 import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
-import { fewAtOnce, Refusal, type Route } from "../http/mod.ts";
+import { tupleIn } from "../../encodings/mod.ts";
+import { textOf } from "../../explanation/json.ts";
+import { fewAtOnce, Refusal, type Route, type Visit } from "../http/mod.ts";
 import { TaskQueue } from "../task_queue.ts";
 import { shownKey, type ShownPair, shownPair, shownValue } from "./shown_pairs.ts";
-import { BadQuestion, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
+import { BadQuestion, type Identify, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
 
 /** For looking, and again for changes: a person who watches those has a visit open all the time. */
 const MAX_VISITS = 16;
@@ -22,14 +25,20 @@ const GATHER_MS = 250;
 /** The page shows only some changes of a busy store: telling all would cost the node as much as making them. */
 const MAX_CHANGES = 30;
 
-export function storeRoutes(way: Way): readonly Route[] {
-  const get = (path: string, answer: (calls: StoreCalls, query: URLSearchParams) => Promise<unknown>) =>
-    routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, { request }) => {
-      return answer(new StoreCalls(client, way.platform), new URL(request.url).searchParams);
+type Answer = (calls: StoreCalls, query: URLSearchParams, visit: Visit) => Promise<unknown>;
+
+export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
+  const get = (path: string, answer: Answer) =>
+    routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, visit) => {
+      return answer(new StoreCalls(client, way.platform), new URL(visit.request.url).searchParams, visit);
     });
   const lists = new TaskQueue(LISTS_AT_ONCE);
   const looking = [
-    get("/page/databases", (calls) => calls.spaces()),
+    get("/page/databases", async (calls, _query, visit) => {
+      const { scopes = "everywhere" } = identify?.(visit) ?? {};
+      // A token with scopes may not know which other databases there are.
+      return scopes === "everywhere" ? await calls.spaces() : scopes.map(shownScope);
+    }),
     get("/page/keys", (calls, query) => {
       const space = query.get("database") ?? "";
       const selector = selectorOf(space, query.get("prefix") ?? "", query.get("from") ?? "");
@@ -42,11 +51,19 @@ export function storeRoutes(way: Way): readonly Route[] {
   ];
   const watching = [
     get("/page/changes", async (calls, query) => {
+      const space = query.get("database") ?? "";
+      const selector = selectorOf(space, query.get("prefix") ?? "", "");
       const after = query.get("after") || versionstampOf(await calls.version());
-      return await changesIn(new DraftyStore(calls, query.get("database") ?? ""), after, way);
+      return await changesIn(new DraftyStore(calls, space), selector, after, way);
     }),
   ];
   return [...fewAtOnce(MAX_VISITS, looking), ...fewAtOnce(MAX_VISITS, watching)];
+}
+
+/** A scope, with its prefix as a visitor would type it. */
+function shownScope({ space, prefix }: Scope) {
+  if (prefix.length === 0) return { space, prefix: "" };
+  return { space, prefix: space === "" ? textOf(prefix) : JSON.stringify(tupleIn(prefix)) };
 }
 
 /** One page of pairs, and the key with which the next begins. Only what is shown of an entry is kept. */
@@ -60,12 +77,12 @@ async function pairsIn(store: DraftyStore, selector: Selector) {
 }
 
 /** The next changes after a version. The page asks again from where they end, or from then on if there were too many. */
-async function changesIn(store: DraftyStore, after: string, { platform }: Way) {
+async function changesIn(store: DraftyStore, selector: Selector, after: string, { platform }: Way) {
   const over = new AbortController();
   let cancel = platform.after(PATIENCE_MS, () => over.abort());
   const changes: { kind: string; key: string; value: string }[] = [];
   let last = after;
-  for await (const change of store.watch({}, { after, signal: over.signal })) {
+  for await (const change of store.watch(selector, { after, signal: over.signal })) {
     if (changes.length === 0) {
       cancel();
       cancel = platform.after(GATHER_MS, () => over.abort());

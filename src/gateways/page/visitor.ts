@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { bearerTokenIn } from "../../access/mod.ts";
+import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import { ClientError, type ClientPlatform, DraftyClient, type ServerAddress } from "../../client/mod.ts";
 import { type AnswerCounter, type Audience, Refusal, type Route, sentence, type Visit } from "../http/mod.ts";
 
@@ -33,6 +33,9 @@ export function clientFor({ request }: Visit, { self, platform }: Way, server = 
   });
 }
 
+/** Who a visitor is; undefined if nobody knows. */
+export type Identify = (visit: Visit) => Identity | undefined;
+
 type Answer = (client: DraftyClient, visit: Visit) => Promise<unknown>;
 
 /** A route that asks the node for a visitor, and answers with JSON. */
@@ -55,7 +58,7 @@ export function routeFor(
         if (error instanceof BadQuestion) return sentence(400, error.message);
         if (error instanceof Refusal) return sentence(error.status, error.message);
         if (!(error instanceof ClientError)) throw error;
-        return sentence(STATUSES[error.code] ?? 503, error.message);
+        return sentence(error.mayHaveTakenEffect ? 504 : STATUSES[error.code] ?? 503, error.message);
       }
     },
   };

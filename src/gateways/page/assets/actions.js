@@ -3,10 +3,13 @@
  *
  * @module
  */
-import { ask, wish } from "./api.js";
+import { ask, Refusal, wish } from "./api.js";
 import { draw, h } from "./dom.js";
 
 /** @typedef {import("../../../picture/picture.ts").NodePicture} NodePicture */
+
+/** The status of an answer that says so (`visitor.ts`). */
+const OUTCOME_UNKNOWN = 504;
 
 const state = { isAdmin: false };
 
@@ -128,6 +131,13 @@ async function answer(event, asked) {
     return [name, name === "host" ? value : Number(value)];
   });
   const outcome = await wish(asked.path, { ...asked.fields, ...Object.fromEntries(given) })
-    .then(({ done }) => `${done}.`, (error) => `Not done: ${error.message}`);
+    .then(({ done }) => `${done}.`, wordsOfFailure);
   question(asked, outcome);
+}
+
+/** Only a node that refuses knows that nothing was done. @param {Error} error */
+function wordsOfFailure(error) {
+  if (error instanceof Refusal && error.status !== OUTCOME_UNKNOWN) return `Not done: ${error.message}`;
+  const why = error instanceof Refusal ? error.message : "the node has not answered";
+  return `It may have been done, or may yet be: ${why}`;
 }

@@ -18,7 +18,8 @@ export class Refusal extends Error {
 
 /** @param {string} token */
 export function rememberToken(token) {
-  sessionStorage.setItem(TOKEN, token);
+  // No header can hold other characters, and no token has them. They come along unseen when a token is pasted.
+  sessionStorage.setItem(TOKEN, token.replaceAll(/[^!-~]/g, ""));
 }
 
 /**

@@ -67,12 +67,9 @@ export function scale({ first, last }) {
   return h("div", { class: "scale" }, h("span", null, `entry ${first}`), h("span", null, last));
 }
 
-/** A healthy follower hears from its leader many times in this time. */
-const LONG_MS = 1_000;
-
 /** Whether a node lacks entries, or cannot know whether it does. @param {NodeDetails} report */
-export function isBehind({ lagEntries, ageMs, role }) {
-  return lagEntries > 0 || (role !== "leader" && (ageMs ?? 0) > LONG_MS);
+export function isBehind({ lagEntries, isOld, role }) {
+  return lagEntries > 0 || (role !== "leader" && isOld);
 }
 
 /** How far behind a node is. @param {NodeDetails} report */

@@ -110,7 +110,7 @@ function lock() {
 function enter(event) {
   event.preventDefault();
   const form = /** @type {HTMLFormElement} */ (event.target);
-  rememberToken(`${new FormData(form).get("token")}`.trim());
+  rememberToken(`${new FormData(form).get("token")}`);
   void look();
   void lookForRights(show);
 }

@@ -8,7 +8,8 @@ import { h } from "./dom.js";
 import { count, duration, size } from "./words.js";
 
 /**
- * @typedef {{ space: string, pairCount: number, sizeBytes: number }} Space
+ * @typedef {{ space: string, prefix?: string, pairCount?: number, sizeBytes?: number }} Space a database, or for a token
+ *   with scopes the keys in it that begin with a prefix
  * @typedef {{ key: string, value: string, ttlMs: number | null }} Pair
  * @typedef {{ kind: string, key: string, value: string, number: number }} Change
  */
@@ -22,9 +23,9 @@ const state = {
   /** @type {readonly Space[]} */
   spaces: [],
   spacesAskedMs: -Infinity,
-  /** Another state machine has no keys, and a token may be for a part of them. */
+  /** Another state machine has no keys. */
   hasSpaces: false,
-  /** @type {string | undefined} */
+  /** @type {Space | undefined} */
   open: undefined,
   prefix: "",
   /** @type {readonly Pair[]} */
@@ -33,6 +34,8 @@ const state = {
   next: "",
   trouble: "",
   isWatching: false,
+  /** A watch that is not the last one to begin ends with its next answer. */
+  watchCount: 0,
   /** @type {readonly Change[]} */
   changes: [],
   changeCount: 0,
@@ -54,15 +57,16 @@ export function store(redraw) {
         h(
           "button",
           {
-            key: space.space,
+            key: nameOf(space),
             type: "button",
             class: "quiet",
-            "aria-pressed": `${space.space === open}`,
-            onclick: () => toggle(space.space, redraw),
+            "aria-pressed": `${isOpen(space)}`,
+            onclick: () => toggle(space, redraw),
           },
-          nameOf(space.space),
+          nameOf(space),
           " ",
-          h("small", null, `${count(space.pairCount)} keys, ${size(space.sizeBytes)}`),
+          space.pairCount !== undefined &&
+            h("small", null, `${count(space.pairCount)} keys, ${size(space.sizeBytes ?? 0)}`),
         )
       ),
     ),
@@ -72,17 +76,23 @@ export function store(redraw) {
   );
 }
 
-/** @param {string} space */
-function nameOf(space) {
-  return space === "" ? "Plain keys" : `Database ${space}`;
+/** @param {Space} space */
+function nameOf({ space, prefix = "" }) {
+  const name = space === "" ? "Plain keys" : `Database ${space}`;
+  return prefix === "" ? name : `${name} under ${prefix}`;
 }
 
-/** @param {string} open @param {() => void} redraw */
+/** @param {Space} space */
+function isOpen(space) {
+  return state.open !== undefined && nameOf(state.open) === nameOf(space);
+}
+
+/** @param {Space} open @param {() => void} redraw */
 function browser(open, redraw) {
   const { pairs, next, isWatching, changes } = state;
   return h(
     "div",
-    { key: `browser ${open}`, class: "browser" },
+    { key: `browser ${nameOf(open)}`, class: "browser" },
     h(
       "form",
       {
@@ -95,9 +105,15 @@ function browser(open, redraw) {
       h(
         "label",
         { for: "prefix" },
-        open === "" ? "Keys that begin with" : 'Keys that begin with, such as ["users"]',
+        open.space === "" ? "Keys that begin with" : 'Keys that begin with, such as ["users"]',
       ),
-      h("input", { id: "prefix", name: "prefix", autocomplete: "off", spellcheck: "false" }),
+      h("input", {
+        id: "prefix",
+        name: "prefix",
+        placeholder: open.prefix ?? "",
+        autocomplete: "off",
+        spellcheck: "false",
+      }),
       h("button", { class: "quiet" }, "Show"),
     ),
     h(
@@ -161,7 +177,7 @@ async function lookForSpaces(redraw) {
   state.spacesAskedMs = performance.now();
   try {
     const spaces = /** @type {Space[]} */ (await ask("databases"));
-    state.spaces = spaces.filter(({ pairCount, space }) => pairCount > 0 || space === state.open);
+    state.spaces = spaces.filter((space) => space.pairCount !== 0 || isOpen(space));
     state.hasSpaces = true;
     redraw();
   } catch {
@@ -169,11 +185,10 @@ async function lookForSpaces(redraw) {
   }
 }
 
-/** @param {string} space @param {() => void} redraw */
+/** @param {Space} space @param {() => void} redraw */
 function toggle(space, redraw) {
-  const isOpen = state.open === space;
   Object.assign(state, {
-    open: isOpen ? undefined : space,
+    open: isOpen(space) ? undefined : space,
     prefix: "",
     pairs: [],
     next: "",
@@ -181,14 +196,16 @@ function toggle(space, redraw) {
     trouble: "",
   });
   redraw();
-  if (!isOpen) void load(redraw);
+  void load(redraw);
 }
 
 /** @param {() => void} redraw @param {string} [from] */
 async function load(redraw, from = "") {
-  const { open = "", prefix } = state;
+  const { open } = state;
+  if (open === undefined) return;
+  const prefix = state.prefix || (open.prefix ?? "");
   try {
-    const { pairs, next } = await ask(`keys?${new URLSearchParams({ database: open, prefix, from })}`);
+    const { pairs, next } = await ask(`keys?${new URLSearchParams({ database: open.space, prefix, from })}`);
     if (state.open !== open) return;
     Object.assign(state, { pairs: from === "" ? pairs : [...state.pairs, ...pairs], next, trouble: "" });
   } catch (error) {
@@ -197,12 +214,15 @@ async function load(redraw, from = "") {
   redraw();
 }
 
-/** @param {string} open @param {() => void} redraw */
-async function watch(open, redraw) {
+/** @param {Space} open @param {() => void} redraw */
+async function watch({ space, prefix = "" }, redraw) {
   state.changes = [];
-  for (let after = ""; state.isWatching && state.open === open;) {
+  const number = ++state.watchCount;
+  const isWanted = () => state.isWatching && state.watchCount === number;
+  for (let after = ""; isWanted();) {
     try {
-      const answer = await ask(`changes?${new URLSearchParams({ database: open, after })}`);
+      const answer = await ask(`changes?${new URLSearchParams({ database: space, prefix, after })}`);
+      if (!isWanted()) return;
       after = answer.after;
       const news = answer.changes.map((/** @type {Change} */ change) => ({
         ...change,
