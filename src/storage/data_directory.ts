@@ -27,6 +27,7 @@ import type {
 } from "./durable_storage.ts";
 import { DataDirectoryError, StorageFullError, StorageIoError } from "./errors.ts";
 import { type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
+import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot_files.ts";
 import { WriteAheadLog } from "./write_ahead_log.ts";
 
@@ -194,6 +195,14 @@ function refuseFileAbove(fileSystem: FileSystem, path: string): void {
 }
 
 function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
+  const lockPath = `${path}/${LOCK_FILE_NAME}`;
+  // Taking the lock writes to the file, and would overwrite whatever a link leads to.
+  if (fileSystem.kindOf(lockPath) === "other") {
+    throw new DataDirectoryError(
+      lockPath,
+      `${lockPath} is not a file but a symbolic link or a special file: move it away`,
+    );
+  }
   try {
     return fileSystem.lock(path);
   } catch (error) {

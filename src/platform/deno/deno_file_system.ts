@@ -134,9 +134,11 @@ export class DenoFileSystem implements FileSystem {
         // this process.
         let notedMs = decodeLockText(Deno.readFileSync(lockPath))?.notedMs ?? 0;
         const write = (pid: number) => {
-          file.truncateSync(0);
+          // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
+          const text = encodeLockText({ pid, notedMs });
           file.seekSync(0, Deno.SeekMode.Start);
-          writeAll(file, encodeLockText({ pid, notedMs }));
+          writeAll(file, text);
+          file.truncateSync(text.length);
           if (notedMs > 0) file.syncDataSync(); // the time must not be lost with the power
         };
         write(Deno.pid);

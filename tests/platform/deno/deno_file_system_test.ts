@@ -291,6 +291,33 @@ test("disk-full: a full device is told as such, and nothing is lost by it", (tem
   again.close();
 }, lackingFull);
 
+test("a note in the lock file frees no block, which a full disk would not give back", (temp) => {
+  const lock = fileSystem.lock(temp);
+  const { prototype } = Deno.FsFile;
+  const { writeSync } = prototype;
+  prototype.writeSync = function (bytes) {
+    if (this.statSync().size > 0) return writeSync.call(this, bytes);
+    throw Object.assign(new Error("No space left on device"), { code: "ENOSPC" });
+  };
+  try {
+    lock.note();
+  } finally {
+    prototype.writeSync = writeSync;
+    lock.close();
+  }
+  const next = fileSystem.lock(temp);
+  next.close();
+  assertEquals(next.notedMs, lock.notedMs);
+});
+
+test("a link in the place of the lock file is refused, and what it leads to stays", (temp) => {
+  Deno.mkdirSync(`${temp}/1`, { mode: 0o700 });
+  Deno.writeTextFileSync(`${temp}/letter`, "dear");
+  Deno.symlinkSync(`${temp}/letter`, `${temp}/1/lock`);
+  assertThrows(() => open(`${temp}/1`), DataDirectoryError, "lock is not a file but a symbolic link");
+  assertEquals(Deno.readTextFileSync(`${temp}/letter`), "dear");
+});
+
 test("two handles of one process cannot hold the lock at once", (temp) => {
   const lock = fileSystem.lock(temp);
   assertEquals(codeOf(() => fileSystem.lock(temp)), "locked");
