@@ -18,6 +18,7 @@ export function repeatedKindOf(event: ReplicaEvent): string | undefined {
     case "snapshotRefused":
       return `snapshot of ${event.from}`;
     case "logUnreadable":
+    case "snapshotUnreadable":
     case "snapshotFailed":
     case "transferFailed":
       return event.kind;

@@ -13,5 +13,7 @@ export type ReplicaEvent =
   | { readonly kind: "snapshotRefused"; readonly from: NodeId; readonly reason: string }
   /** Old entries that a follower lacks could not be read back. */
   | { readonly kind: "logUnreadable"; readonly reason: string }
+  /** The snapshot that a follower lacks is damaged. */
+  | { readonly kind: "snapshotUnreadable"; readonly reason: string }
   /** The disk is full, and `detail` says why the node thinks so. Without `detail`, the disk has room again. */
   | { readonly kind: "diskFull"; readonly detail: string | undefined };

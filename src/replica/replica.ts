@@ -102,7 +102,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       tell: (event) => output.tell(event),
       answer: (asker, response) => output.answer(asker, [response]),
     });
-    this.#sending = new SnapshotSending(storage, options.snapshotChunkBytes);
+    this.#sending = new SnapshotSending(storage, options.snapshotChunkBytes, this.#snapshots);
     this.#receiving = new SnapshotReceiving(storage);
     this.#requests = new Requests({
       raft: this.#raft,

@@ -230,6 +230,8 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `refuses the snapshot that node ${event.from} sends, until it is tried again: ${event.reason}`;
     case "logUnreadable":
       return `cannot read old entries of its log, and sends a snapshot in their place; check its disk: ${event.reason}`;
+    case "snapshotUnreadable":
+      return `finds its snapshot damaged, and takes another to send; check its disk: ${event.reason}`;
     case "diskFull":
       return event.detail === undefined
         ? "has room on its disk again, and takes writes"

@@ -40,6 +40,8 @@ export class SnapshotTaking {
   #notBeforeMs = -Infinity;
   /** A snapshot has to stand for the entries up to this one, however short the log is. */
   neededUpTo = 0;
+  /** The last snapshot whose file was found damaged. */
+  damaged: SnapshotInfo | undefined;
 
   /** @param afterBytes the least growth of the log after which a snapshot is taken */
   constructor(storage: DurableStorage, store: ReplicatedState, afterBytes: number) {
@@ -52,10 +54,15 @@ export class SnapshotTaking {
     return this.#job !== undefined;
   }
 
+  /** Whether the newest snapshot is damaged. */
+  get isDamaged(): boolean {
+    return this.damaged !== undefined && this.damaged === this.#storage.snapshot;
+  }
+
   /** Whether the log has grown so much that it is time for a snapshot. */
   isDue(nowMs: number): boolean {
     if (this.#job !== undefined || nowMs < this.#notBeforeMs) return false;
-    if (this.neededUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
+    if (this.isDamaged || this.neededUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
     const grownBytes = this.#storage.logBytes - this.#leftBytes;
     return grownBytes >= this.#afterBytes && grownBytes >= this.#store.approximateBytes;
   }

@@ -16,23 +16,43 @@ import type {
 } from "../storage/durable_storage.ts";
 import { BadSnapshotError, StorageFullError } from "../storage/errors.ts";
 import { PAGE_HEADER_BYTES } from "../storage/snapshot_format.ts";
+import { SnapshotDamage } from "../storage/snapshot_reader.ts";
+import type { SnapshotWork } from "./snapshot_work.ts";
 
 /** This many bytes tell which entry a snapshot ends with. */
 const BEGINNING_BYTES = PAGE_HEADER_BYTES + 16;
+
+type OwnSnapshots = Pick<SnapshotWork<never>, "isDamaged" | "replace">;
 
 /** The snapshots that are being sent. Each stays open until no follower wants it any more. */
 export class SnapshotSending {
   readonly #storage: DurableStorage;
   readonly #chunkBytes: number;
+  readonly #own: OwnSnapshots;
   readonly #readers = new Map<number, SnapshotReader>();
 
-  constructor(storage: DurableStorage, chunkBytes: number) {
+  constructor(storage: DurableStorage, chunkBytes: number, own: OwnSnapshots) {
     this.#storage = storage;
     this.#chunkBytes = chunkBytes;
+    this.#own = own;
   }
 
-  /** The message for a piece, or undefined if that snapshot is gone. */
-  messageFor({ term, index, offset }: ChunkToSend): InstallSnapshotRequest | undefined {
+  /** The message for a piece, or undefined if that snapshot is gone or cannot be read now. The server asks again. */
+  messageFor(chunk: ChunkToSend): InstallSnapshotRequest | undefined {
+    try {
+      return this.#read(chunk);
+    } catch (error) {
+      if (error instanceof StorageFullError) return undefined;
+      const reader = this.#readers.get(chunk.index);
+      if (!(error instanceof SnapshotDamage) || reader === undefined) throw error;
+      reader.close();
+      this.#readers.delete(chunk.index);
+      this.#own.replace(reader.info, error.message);
+      return undefined;
+    }
+  }
+
+  #read({ term, index, offset }: ChunkToSend): InstallSnapshotRequest | undefined {
     const reader = this.#readers.get(index) ?? this.#open(index);
     if (reader === undefined) return undefined;
     const { info } = reader;
@@ -65,7 +85,7 @@ export class SnapshotSending {
   }
 
   #open(index: number): SnapshotReader | undefined {
-    if (this.#storage.snapshot?.index !== index) return undefined;
+    if (this.#storage.snapshot?.index !== index || this.#own.isDamaged) return undefined;
     const reader = this.#storage.openSnapshot();
     if (reader !== undefined) this.#readers.set(index, reader);
     return reader;

@@ -38,6 +38,16 @@ export class SnapshotWork<Asker> {
     return this.#taking.isUnderWay;
   }
 
+  get isDamaged(): boolean {
+    return this.#taking.isDamaged;
+  }
+
+  /** The file of a snapshot is damaged. The state is not, so another is taken, even of the same entries. */
+  replace(damaged: SnapshotInfo, reason: string): void {
+    this.#options.tell({ kind: "snapshotUnreadable", reason });
+    this.#taking.damaged = damaged;
+  }
+
   /** A client wants one now. */
   request(asker: Asker, nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied }, answer } = this.#options;
@@ -58,7 +68,8 @@ export class SnapshotWork<Asker> {
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
     // Askers without one under way: a restore has ended theirs, and then failed.
     const isOwed = this.#askers.length > 0 && !this.#taking.isUnderWay;
-    if ((isOwed || this.#taking.isDue(nowMs)) && lastApplied > (snapshot?.index ?? 0)) this.#begin(nowMs);
+    if (!isOwed && !this.#taking.isDue(nowMs)) return;
+    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#begin(nowMs);
   }
 
   /** Does a slice of the work. Returns the snapshot if it is durable now. */

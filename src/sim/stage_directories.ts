@@ -20,10 +20,10 @@ export class StageDirectories {
     this.#world.force({ kind: "backUp", node });
   }
 
-  /** Flips a bit in the middle of the oldest segment of a node's log. The node runs on, and knows nothing of it. */
-  rot(node: NodeId): void {
+  /** Flips a bit in the middle of a node's oldest segment, or its snapshot. The node runs on, and knows nothing of it. */
+  rot(node: NodeId, kind: "log" | "snapshot" = "log"): void {
     const { disk } = this.#world.machine(node);
-    const path = disk.paths().find((name) => name.includes("/log-")) ?? "";
+    const path = disk.paths().find((name) => name.includes(`/${kind}-`)) ?? "";
     disk.flipBit(path, (disk.durableBytes(path)?.length ?? 0) >>> 1);
   }
 

@@ -51,7 +51,7 @@ export interface SnapshotWriter {
 /** Reads the body of a snapshot, which stays readable while newer ones take its place. */
 export interface SnapshotReader {
   readonly info: SnapshotInfo;
-  /** Up to `maxBytes` of the body from `offset` on: fewer only at its end. */
+  /** Up to `maxBytes` of the body from `offset` on: fewer only at its end. May throw SnapshotDamage. */
   read(offset: number, maxBytes: number): Uint8Array;
   close(): void;
 }
@@ -100,7 +100,7 @@ export interface DurableStorage {
   readonly snapshot: SnapshotInfo | undefined;
   /** Begins the file of a snapshot of the state right after `position`. One at a time. */
   beginSnapshot(position: LogPosition): SnapshotWriter;
-  /** Opens the newest snapshot. */
+  /** Opens the newest snapshot. Throws StorageFullError while the process may open no more files. */
   openSnapshot(): SnapshotReader | undefined;
   /** Begins to receive a snapshot. One at a time. */
   beginReceiving(info: SnapshotInfo): SnapshotReceiver;

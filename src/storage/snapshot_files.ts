@@ -47,7 +47,7 @@ export class SnapshotFiles {
     return new SnapshotFileReader(
       guard,
       newest,
-      guard.attempt(() => fileSystem.openRead(this.#pathOf(newest))),
+      guard.attemptOrUndo(() => fileSystem.openRead(this.#pathOf(newest)), () => {}),
     );
   }
 
@@ -76,8 +76,8 @@ export class SnapshotFiles {
   }
 
   #installWritten(info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number): SnapshotInfo {
-    // One that was received meanwhile stands for more.
-    if (this.#newest !== undefined && this.#newest.index >= info.index) {
+    // One that was received meanwhile stands for more. One that stands for as much was found damaged.
+    if (this.#newest !== undefined && this.#newest.index > info.index) {
       file.discard();
       return this.#newest;
     }
@@ -109,7 +109,7 @@ export class SnapshotFiles {
     const path = file.publish();
     this.#log.keep(path);
     this.#newest = info;
-    if (older !== undefined) {
+    if (older !== undefined && older.index < info.index) {
       guard.removeIfPossible(() => fileSystem.remove(this.#pathOf(older), { isGarbage: true }));
     }
     return path;

@@ -6,8 +6,10 @@
 import { crc32 } from "../../packraft/crc32.ts";
 import type { DiskGuard } from "./disk_guard.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotReader } from "./durable_storage.ts";
+import { BadSnapshotError } from "./errors.ts";
 import { FILE_HEADER_BYTES } from "./file_header.ts";
 import { FileSystemError, type ReadFile } from "./file_system.ts";
+import { PageCheck } from "./page_check.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";
 
 /** How much is read at once. */
@@ -83,6 +85,8 @@ export class SnapshotFileReader implements SnapshotReader {
   readonly info: SnapshotInfo;
   readonly #guard: DiskGuard;
   readonly #file: ReadFile;
+  /** Goes along with the follower that is furthest. */
+  readonly #check = new PageCheck();
 
   constructor(guard: DiskGuard, info: SnapshotInfo, file: ReadFile) {
     this.info = info;
@@ -99,7 +103,21 @@ export class SnapshotFileReader implements SnapshotReader {
       if (count === wanted) return;
       throw new FileSystemError("io", "read", this.#file.path, `it ends at byte ${start + count}`);
     });
+    this.#requireSound(offset, bytes);
     return bytes;
+  }
+
+  /** A follower would refuse damaged bytes, and ask for the same ones again, for ever. */
+  #requireSound(offset: number, bytes: Uint8Array): void {
+    const checkedBytes = this.#check.totalBytes - offset;
+    if (checkedBytes < 0) return; // a transfer that another leader began; if it is refused, it begins again at 0
+    try {
+      this.#check.push(bytes.subarray(checkedBytes));
+    } catch (error) {
+      if (!(error instanceof BadSnapshotError)) throw error;
+      const end = FILE_HEADER_BYTES + offset + bytes.length;
+      throw new SnapshotDamage(end, `${this.#file.path} is not what was written, before byte ${end}`);
+    }
   }
 
   close(): void {

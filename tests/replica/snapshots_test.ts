@@ -439,11 +439,15 @@ Deno.test("a snapshot is not taken for the state after another entry than it is,
 Deno.test("a follower that asks for what is beyond the end of a snapshot is sent its beginning", () => {
   const storage = { snapshot: { index: 7, term: 1, totalBytes: 10, checksum: 1 } };
   const read = (offset: number, count: number) => new Uint8Array(10).subarray(offset, offset + count);
-  const sending = new SnapshotSending({
-    ...forgetfulStorage(),
-    ...storage,
-    openSnapshot: () => ({ info: storage.snapshot, read, close() {} }),
-  }, 4);
+  const sending = new SnapshotSending(
+    {
+      ...forgetfulStorage(),
+      ...storage,
+      openSnapshot: () => ({ info: storage.snapshot, read, close() {} }),
+    },
+    4,
+    { isDamaged: false, replace() {} },
+  );
   const offsets = [0, 4, 8, 10, 2 ** 40].map((offset) => {
     const message = sending.messageFor({ to: 2, term: 1, index: 7, offset });
     return [message?.offset, message?.data.length];

@@ -102,6 +102,27 @@ export const SNAPSHOT_SCENARIOS = [
     }
   }),
 
+  scenario("rotten-snapshot-of-the-leader", {
+    nodes: 3,
+    says:
+      "a leader whose disk has damaged its snapshot takes another, even if it can commit nothing until then",
+    source: "Protocol-Aware Recovery (FAST 2018)",
+    settings: IN_PIECES,
+  }, (c) => {
+    c.elect(1);
+    for (const isOtherDown of [false, true]) {
+      c.crash(3);
+      for (let i = 0; i < 8; i++) c.put(`k${i}`, `${isOtherDown}`.repeat(50));
+      c.snapshot(1);
+      c.directories.rot(1, "snapshot");
+      if (isOtherDown) c.crash(2);
+      c.restart(3);
+      c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+      c.expectSame("the state of node 3", c.digest(3), c.digest(1));
+    }
+    c.put("x", "with two of three");
+  }),
+
   scenario("two-snapshots", {
     nodes: 3,
     says:
