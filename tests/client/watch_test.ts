@@ -136,3 +136,13 @@ Deno.test("a watch says when what comes next is not kept any more, and ends quie
   const ended = new NewsWalk(gone, WATCH, AbortSignal.abort());
   assertEquals(await ended.walk().next(), { done: true, value: undefined });
 });
+
+Deno.test("a second loop over a watch goes on in the middle of a write, where the first one was left", async () => {
+  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 3, 1], []), { ...WATCH, afterVersion: 1 }));
+  const told: string[] = [];
+  for (const count of [1, 2, 4]) {
+    for await (const { key } of watch) if (told.push(key.join()) === count || key[0] === 3) break;
+    if (told.at(-1) === "3,0") break;
+  }
+  assertEquals(told, ["2,0", "2,1", "2,2", "3,0"]);
+});

@@ -148,6 +148,8 @@ export function isFinalError(error: unknown): boolean {
 /** Changes in order: walk it with `for await`. */
 export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
+  /** The rest of the last part. The walk tells it no second time, so it waits here for the next loop. */
+  #untold: Change[] = [];
 
   /** Use `store.watch()`. */
   constructor(news: NewsWalk) {
@@ -162,13 +164,30 @@ export class ChangeWatch implements AsyncIterable<Change> {
     return versionstampOf(this.#news.version);
   }
 
-  /** The changes in the order in which they happened. */
+  /** The changes in the order in which they happened. A second loop goes on after the last that the first one got. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void> {
-    for await (const { version, changes } of this.#news.walk()) {
-      for (const { kind, key, value, encoding } of changes) {
-        if (this.#news.isOver) return;
-        yield { kind, key, value, encoding, version: versionstampOf(version) };
+    const walk = this.#news.walk();
+    try {
+      while (!this.#news.isOver) {
+        const change = this.#untold.pop();
+        if (change !== undefined) {
+          yield change;
+          continue;
+        }
+        const { done, value: part } = await walk.next();
+        if (done) return;
+        const version = versionstampOf(part.version);
+        this.#untold = part.changes.map(({ kind, key, value, encoding }) => ({
+          kind,
+          key,
+          value,
+          encoding,
+          version,
+        }))
+          .reverse();
       }
+    } finally {
+      await walk.return();
     }
   }
 }
