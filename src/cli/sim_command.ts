@@ -14,7 +14,7 @@ import { titleOf } from "../sim/story.ts";
 import { jsonLine } from "./json.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
-import type { CliIo } from "./io.ts";
+import { type CliIo, ClosedPipe } from "./io.ts";
 import { HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
 import { breather, type Progress, progressOn } from "./sim_progress.ts";
 import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
@@ -25,12 +25,28 @@ import { play, playReport, saveTrace, tellingOf } from "./sim_story.ts";
 
 const EXIT_FAILED = 1;
 
-export async function runSim(given: Arguments, io: CliIo): Promise<number> {
+export function runSim(given: Arguments, io: CliIo): Promise<number> {
+  // The exit code is the verdict, so a reader who has seen enough must not end the run with "done".
+  return simulate(given, given.flags.has("each") ? io : { ...io, out: (text) => printIfRead(text, io) });
+}
+
+/** Returns whether anybody still reads. */
+function printIfRead(text: string | Uint8Array, io: CliIo): boolean {
+  try {
+    io.out(text);
+    return true;
+  } catch (error) {
+    if (error instanceof ClosedPipe) return false;
+    throw error;
+  }
+}
+
+async function simulate(given: Arguments, io: CliIo): Promise<number> {
   const [extra] = given.positionals;
   if (extra !== undefined) throw new UsageError(`sim takes no "${extra}"; leave it out`);
   if (given.flags.has("mutants")) return await runMutants(given, io);
   if (given.values.get("bug") === "list") return listMutants(io, given.flags.has("json"));
-  if (given.values.get("scenario") === "list") return listScenarios(io);
+  if (given.values.get("scenario") === "list") return listScenarios(io, given.flags.has("json"));
   const options = await simOptionsOf(given, drawSeed);
   if (options.told !== undefined) {
     const startMs = performance.now();
@@ -104,8 +120,9 @@ async function tellEach({ firstSeed, seeds }: SimOptions, run: Runner, io: CliIo
   let exitCode = 0;
   for await (const result of campaign(firstSeed, seeds, run)) {
     const { seed, failure, simulatedMs, events, faults, operations } = result;
-    io.out(jsonLine({ seed, failure, simulatedMs, events, faults, operations }));
     if (failure !== undefined) exitCode = EXIT_FAILED;
+    // A process of a campaign ends with its reader.
+    if (!printIfRead(jsonLine({ seed, failure, simulatedMs, events, faults, operations }), io)) break;
     await breathe();
   }
   return exitCode;
@@ -202,9 +219,10 @@ function listMutants(io: CliIo, isJson: boolean): number {
   return 0;
 }
 
-function listScenarios(io: CliIo): number {
-  const lines = SCENARIOS.map(({ name, says, source }) => `${name}\n    ${says} (${source})\n`);
-  io.out(lines.join(""));
+function listScenarios(io: CliIo, isJson: boolean): number {
+  const all = SCENARIOS.map(({ name, says, source }) => ({ scenario: name, says, source }));
+  const lines = all.map(({ scenario, says, source }) => `${scenario}\n    ${says} (${source})\n`);
+  io.out(isJson ? jsonLine(all) : lines.join(""));
   return 0;
 }
 

@@ -56,14 +56,20 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
   // A bug that only one scenario shows is run in that scenario.
   const scenarioName = name ?? mutant?.scenario;
   const scenario = scenarioName === undefined ? undefined : await scenarioOf(scenarioName);
-  const seed = numberOf(given, "seed", 0, Number.MAX_SAFE_INTEGER - MAX_SEEDS);
-  const seeds = numberOf(given, "seeds", 1, MAX_SEEDS) ??
+  const tellsEach = given.flags.has("each");
+  const clash = ["trace", "jobs", "columns"].find((name) => given.values.has(name) || given.flags.has(name));
+  if (tellsEach && clash !== undefined) {
+    throw new UsageError(`--${clash} does not go with --each; leave one out`);
+  }
+  const givenSeeds = numberOf(given, "seeds", 1, MAX_SEEDS);
+  const seed = numberOf(given, "seed", 0, Number.MAX_SAFE_INTEGER - (givenSeeds ?? 1));
+  const seeds = givenSeeds ??
     (mutant !== undefined && name === undefined && seed === undefined
       ? HUNT_SEEDS
       : seed === undefined
       ? DEFAULT_SEEDS
       : 1);
-  const told = given.values.has("seeds") || nodes !== undefined
+  const told = given.values.has("seeds") || tellsEach || nodes !== undefined
     ? undefined
     : name !== undefined
     ? scenario
@@ -94,7 +100,7 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     tracePath,
     isInColumns: given.flags.has("columns"),
     isJson: given.flags.has("json"),
-    tellsEach: given.flags.has("each"),
+    tellsEach,
   };
 }
 

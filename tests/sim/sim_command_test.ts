@@ -2,11 +2,13 @@
  * `drafty sim` as people and programs call it.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { ClosedPipe } from "../../src/cli/io.ts";
+import { main } from "../../src/cli/main.ts";
 import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 import { titleOf } from "../../src/sim/story.ts";
-import { assertSpelling, permitted, run, runWith } from "../cli/capture.ts";
+import { assertSpelling, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
 
 const writing = await permitted("write", "read");
 
@@ -177,4 +179,23 @@ Deno.test({
       await Deno.remove(directory, { recursive: true });
     }
   },
+});
+
+Deno.test("a seed that fails gives exit code 1, also when nobody reads any more", async () => {
+  const out = () => {
+    throw new ClosedPipe();
+  };
+  for (const more of [[], ["--each"]]) {
+    assertEquals(
+      await main(["sim", "--bug", "commits-on-one", "--seed", "1", ...more], { ...SILENT_IO, out }),
+      1,
+    );
+  }
+});
+
+Deno.test("--each and --json are heeded or refused, and never passed over", async () => {
+  assertEquals(JSON.parse((await run("sim", "--scenario", "figure-8", "--seed", "4", "--each")).out).seed, 4);
+  assertEquals(JSON.parse((await run("sim", "--scenario", "list", "--json")).out).length, SCENARIOS.length);
+  const { exitCode, err } = await run("sim", "--seed", "1", "--each", "--trace", "trace.txt");
+  assertEquals([exitCode, err], [2, "drafty: --trace does not go with --each; leave one out\n"]);
 });

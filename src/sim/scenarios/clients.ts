@@ -227,7 +227,7 @@ export const CLIENT_SCENARIOS = [
       c.until(
         "it is known, and the next leaders have it",
         () =>
-          c.view(node)?.leader === leader &&
+          c.view(node)?.leader === leader && c.hasCaughtUp(node) &&
           [2, 3, 5].every((next) => c.terms(next).length === c.terms(leader).length),
       );
       c.setClockRate(node, 1e-6);

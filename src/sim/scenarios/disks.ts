@@ -280,8 +280,11 @@ export const DISK_SCENARIOS = [
     source: "docs/correctness.md: what is assumed",
     breaks: "recovery-is-exact",
   }, (c) => {
-    for (const node of c.nodes) c.disk(node, { lyingSync: 1, loseTail: 1 });
     c.elect();
+    // Only the ends of files are lost. A hole is damage, which the nodes notice themselves.
+    for (const node of c.nodes) {
+      c.disk(node, { lyingSync: 1, loseTail: 1, loseSector: 0, tearInsideSector: 0 });
+    }
     for (let i = 0; i < 20; i++) c.put("x", `${i}`);
     c.cutPower(...c.nodes);
     c.restart(...c.nodes);
