@@ -20,7 +20,9 @@ export function inAnotherWorld<Result>(run: () => Result): Result {
   const { now } = performance;
   const laterMs = () => ThisDate.now() + LATER_MS;
   const LaterDate = new Proxy(ThisDate, {
-    construct: (target, given) => Reflect.construct(target, given.length === 0 ? [laterMs()] : given),
+    construct: (target, given, made) =>
+      Reflect.construct(target, given.length === 0 ? [laterMs()] : given, made),
+    apply: () => new ThisDate(laterMs()).toString(),
     get: (target, name) => name === "now" ? laterMs : Reflect.get(target, name),
   });
   const clocks = ("Temporal" in globalThis ? TEMPORAL_CLOCKS : []).map((name) => ({

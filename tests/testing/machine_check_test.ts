@@ -5,6 +5,7 @@ import { MAX_COMMAND_BYTES } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import type { CommandPlace, StateMachine, Subscription } from "../../src/machine/mod.ts";
 import { checkStateMachine, MachineCheckError } from "../../src/testing/mod.ts";
+import { inAnotherWorld } from "../../src/testing/other_world.ts";
 import { bytes } from "../kv/commands.ts";
 import { atomic, commandOf, mutation, questionOf, range } from "../kv/store_commands.ts";
 
@@ -188,6 +189,16 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
         return super.apply(encoder.encode(`${decoder.decode(command)} in ${new Date().getFullYear()}`));
+      }
+    },
+  ],
+  [
+    /the same commands make the same state/,
+    "calls Date without new",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return encoder.encode(Date().slice(0, 15));
       }
     },
   ],
@@ -736,4 +747,16 @@ Deno.test("samples that are text, or that the machine does not know, are no samp
   const ignorant = () =>
     Object.assign(new Texts(), { levelOf: () => Infinity, apply: () => new Uint8Array() });
   assertThrows(() => checkStateMachine(ignorant, SAMPLES), MachineCheckError, "knows none of commands");
+});
+
+Deno.test("a class that extends Date keeps its methods in the other world", () => {
+  const year = inAnotherWorld(() => {
+    class Day extends Date {
+      year(): number {
+        return this.getUTCFullYear();
+      }
+    }
+    return new Day(0).year();
+  });
+  assertEquals(year, 1970);
 });
