@@ -218,7 +218,9 @@ function isOfRequest(error: DraftyError): error is ClientError {
 }
 
 /** The text for standard error. */
-export function sentenceOf({ exitCode, message, code, outcome }: ErrorEnd, isJson: boolean): string {
+export function sentenceOf({ exitCode, message: whole, code, outcome }: ErrorEnd, isJson: boolean): string {
+  // Errors repeat what was typed, and a token can be typed in the place of anything.
+  const message = whole.replaceAll(/drafty_[\w-]{40,}/g, "(a token)");
   if (!isJson) return `drafty: ${message}\n`;
   return jsonLine({
     error: message,

@@ -59,7 +59,7 @@ export function guidBytes(option: string, text: string): Uint8Array {
 
 /** `HOST:PORT`. An IPv6 address needs brackets. */
 export function serverAddress(option: string, text: string): ServerAddress {
-  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text) ?? [];
+  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:@\s]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = bracketed ?? plain;
   const port = Number(digits);
   if (host === undefined || !(port >= 1 && port <= 65_535)) {

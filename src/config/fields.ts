@@ -82,6 +82,9 @@ export class Table {
     const value = this.#values[key];
     const wanted = `give text of 1 to ${maxBytes} bytes in quotes`;
     if (value === undefined) throw this.missing(key, wanted);
+    if (isSecret(value)) {
+      throw this.wrong(key, "is a secret itself; keep it in a file, and give the path of that");
+    }
     if (typeof value !== "string") throw this.wrong(key, `is not text; ${wanted}`);
     if (value === "") throw this.wrong(key, `is empty; ${wanted}`);
     const bytes = new TextEncoder().encode(value).length;
@@ -158,8 +161,16 @@ function isTableArray(value: unknown): value is Record<string, unknown>[] {
   return Array.isArray(value) && value.every(isTable);
 }
 
+/** A token, or a private key: in PEM, as the base64 in that, or as the base64 of that. */
+const SECRET = /drafty_[\w-]{40}|PRIVATE KEY|^(M[CEHI]|LS0t)[\w+/=\s]{60,}$/;
+
+function isSecret(value: unknown): boolean {
+  return typeof value === "string" && SECRET.test(value);
+}
+
 /** A value in one line, much as the file has it. */
 function shownValue(value: unknown): string {
+  if (isSecret(value)) return "…";
   const text = typeof value === "number"
     ? String(value).replace("NaN", "nan").replace("Infinity", "inf")
     : json(value);
@@ -168,5 +179,11 @@ function shownValue(value: unknown): string {
 
 function json(value: unknown): string {
   if (value instanceof Date) return value.toISOString();
+  // One level only: tables within tables may be deeper than the stack.
+  if (isTable(value)) return `{${Object.entries(value).map(jsonOfField).join()}}`;
   return Array.isArray(value) ? `[${value.map(shownValue).join(", ")}]` : JSON.stringify(value);
+}
+
+function jsonOfField([name, value]: [string, unknown]): string {
+  return `${JSON.stringify(name)}:${isTable(value) ? "{…}" : shownValue(value)}`;
 }

@@ -23,6 +23,8 @@ export function loadClusterConfig(path?: string): ClusterConfig {
   const name = path ?? DEFAULT_CONFIG_PATH;
   const bytes = readUpTo(name, MAX_CONFIG_BYTES);
   if (bytes !== undefined) return parseClusterConfig(textOf(bytes, name), name);
+  // The built-in cluster is not what somebody means whose volume is not mounted.
+  if (isLink(name)) throw new ConfigError(name, "is a link to a file that is not there; mend the link");
   if (path === undefined) return defaultClusterConfig();
   throw new ConfigError(name, "no such file", { code: "noConfiguration" });
 }
@@ -52,6 +54,14 @@ function readUpTo(path: string, maxBytes: number): Uint8Array | undefined {
     throw new ConfigError(path, `cannot be read: ${reasonOf(error)}; give a file that can`);
   }
   throw new ConfigError(path, `is over ${maxBytes} B long, so it is no cluster.toml; give the path of one`);
+}
+
+function isLink(path: string): boolean {
+  try {
+    return Deno.lstatSync(path).isSymlink;
+  } catch {
+    return false;
+  }
 }
 
 function reasonOf(error: Error): string {

@@ -99,7 +99,7 @@ export function parseClusterConfig(text: string, source: string): ClusterConfig 
     watchHistoryBytes: cluster.has("watch_history_bytes")
       ? cluster.wholeNumber("watch_history_bytes", WATCH_HISTORY_BYTES)
       : DEFAULT_WATCH_HISTORY_BYTES,
-    storageDirectory: storage.has("directory") ? storage.text("directory", MAX_PATH_BYTES) : "data",
+    storageDirectory: storage.has("directory") ? directoryOf(storage) : "data",
     segmentBytes: storage.has("segment_bytes")
       ? storage.wholeNumber("segment_bytes", SEGMENT_BYTES)
       : DEFAULT_SEGMENT_BYTES,
@@ -135,6 +135,13 @@ function electionTimeoutOf(
     throw cluster.wrong(key, "leaves no room for chance; give a maximum above the minimum, best twice it");
   }
   return { min, max };
+}
+
+function directoryOf(storage: Table): string {
+  const path = storage.text("directory", MAX_PATH_BYTES);
+  // It would be made, and whoever removes it with "rm -r ~" removes far more.
+  if (!/^~(\/|$)/.test(path)) return path;
+  throw storage.wrong("directory", "begins with ~, which only a shell understands; give the whole path");
 }
 
 function tlsOf(table: Table): TlsConfig {
@@ -216,7 +223,8 @@ function hostOf(table: Table, key: "host" | "listen"): string {
   }
   const isName = /^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(host);
   const isIpv6 = /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host);
-  if (!isName && !isIpv6) {
+  const isBadIpv4 = /^\d+(\.\d+){3,}$/.test(host) && !/^((25[0-5]|(2[0-4]|1?\d)?\d)(\.|$)){4}$/.test(host);
+  if ((!isName && !isIpv6) || isBadIpv4) {
     throw table.wrong(
       key,
       'is no host name or IP address; give one such as "127.0.0.1" or "node1.example"',

@@ -344,3 +344,11 @@ Deno.test("main() says a mistake of its own in one line, without a stack trace",
   assertEquals(await main(["help"], io), 70);
   assertEquals(err, "drafty: internal error, please report it: first line at somewhere\n");
 });
+
+Deno.test("no error repeats a token, wherever it was typed", async () => {
+  const token = `drafty_${"aB3".repeat(14)}x`;
+  for (const args of [[token], ["--node", "1", token], ["client", "--server", `${token}@a:1`, "ping"]]) {
+    const { exitCode, err } = await run(...args);
+    assertEquals([exitCode, err.includes("aB3"), err.includes("(a token)")], [2, false, true], err);
+  }
+});

@@ -108,3 +108,15 @@ Deno.test({
     }
   },
 });
+
+Deno.test({
+  name: name("a link to a configuration that is not there does not pass for no configuration"),
+  ignore: !isAllowed,
+  fn() {
+    withFile("", (path) => {
+      Deno.removeSync(path);
+      Deno.symlinkSync(`${path}.gone`, path);
+      assertThrows(() => loadClusterConfig(path), ConfigError, "is a link to a file that is not there");
+    });
+  },
+});

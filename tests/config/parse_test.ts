@@ -361,3 +361,30 @@ Deno.test("parseClusterConfig() gives ConfigErrors of one line and nothing else,
     }
   }
 });
+
+Deno.test("a secret in the place of its path is refused, and not repeated", () => {
+  const token = `drafty_${"aB3".repeat(14)}x`;
+  const key = `MIGHAgEAMBMGByqGSM49${"aB3".repeat(50)}`;
+  for (
+    const table of [
+      `[access]\ntokens = "${token}"`,
+      `[access]\ntokens = ["a", "${token}"]`,
+      `[access]\ntokens = { shop = "${token}" }`,
+      `[tls]\nca = "ca.pem"\ncert = "1.pem"\nkey = "${key}"`,
+    ]
+  ) {
+    const { message } = assertThrows(() => parseClusterConfig(`${table}\n${NODE_1}`, "f"), ConfigError);
+    assertEquals(message.includes("aB3"), false, message);
+  }
+});
+
+Deno.test("what only looks like an address, or like a home directory, is refused", () => {
+  const refuse = (text: string, why: string) =>
+    assertThrows(() => parseClusterConfig(text, "f"), ConfigError, why);
+  for (const host of ["192.168.1.300", "1.2.3.4.5"]) {
+    refuse(NODE_1.replace("127.0.0.1", host), "is no host name or IP address");
+  }
+  parseClusterConfig(NODE_1.replace("127.0.0.1", "10.255.249.199"), "f");
+  refuse(`[storage]\ndirectory = "~/data"\n${NODE_1}`, "only a shell understands");
+  refuse(`[cluster]\nid${".a".repeat(50_000)} = 1\n${NODE_1}`, "is not text");
+});
