@@ -8,6 +8,7 @@
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
 import type { Identity, Scope } from "./identity.ts";
+import { tupleIn } from "../encodings/mod.ts";
 import { type Lack, lackFor, type PairsOfLease } from "./request_rights.ts";
 
 /** What a caller shows to prove its identity. */
@@ -145,6 +146,7 @@ function textOfAll(scopes: readonly Scope[]): string {
 function textOf({ space, prefix }: Scope): string {
   const where = space === "" ? "plain keys" : `the database ${space}`;
   if (prefix.length === 0) return where;
+  if (space !== "") return `the keys under ${JSON.stringify(tupleIn(prefix))} in ${where}`;
   const isText = prefix.every((byte) => byte >= 0x20 && byte < 0x7f);
   const start = isText ? JSON.stringify(decoder.decode(prefix)) : `the bytes ${prefix.toHex()}`;
   return `${where} that begin with ${start}`;

@@ -59,9 +59,23 @@ export function holdsRange({ scopes }: Identity, space: string, { from, before }
   return scopes.some((scope) => {
     const prefix = prefixIn(scope, space);
     if (prefix === undefined || !startsWith(from, prefix)) return false;
-    const end = endsWithPart(space, prefix) ? prefixRangeOf(prefix).before : afterAllWith(prefix);
+    const end = endOf(space, prefix);
     return end.length === 0 || (before.length > 0 && compareBytes(before, end) <= 0);
   });
+}
+
+/** Where the widest scope that holds a key ends; empty if it has no end. Undefined without such a scope. */
+export function endOfScope({ scopes }: Identity, space: string, key: Uint8Array): Uint8Array | undefined {
+  if (scopes === "everywhere") return undefined;
+  const [widest] = scopes.flatMap((scope) => {
+    const prefix = prefixIn(scope, space);
+    return prefix !== undefined && startsWith(key, prefix) ? [prefix] : [];
+  }).sort((a, b) => a.length - b.length);
+  return widest && endOf(space, widest);
+}
+
+function endOf(space: string, prefix: Uint8Array): Uint8Array {
+  return endsWithPart(space, prefix) ? prefixRangeOf(prefix).before : afterAllWith(prefix);
 }
 
 /** The whole of a space. */

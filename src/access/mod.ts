@@ -14,6 +14,6 @@ export {
   OWN_PROCESS,
   type Sha256,
 } from "./access_policy.ts";
-export { hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
+export { endOfScope, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
 export type { PairsOfLease } from "./request_rights.ts";
 export { parseTokenFile, type ScopeText, tokenText } from "./token_file.ts";

@@ -45,8 +45,11 @@ export class Callers {
 
 function isFromThisMachine(headers: Headers, peerHost: string): boolean {
   // A port for both families of addresses writes IPv4 addresses this way.
-  return isLoopback(peerHost.replace(/^::ffff:/, "")) &&
-    PROXY_HEADERS.every((name) => headers.get(name) === null);
+  return isLoopback(peerHost.replace(/^::ffff:/, "")) && !isFromProxy(headers);
+}
+
+export function isFromProxy(headers: Headers): boolean {
+  return PROXY_HEADERS.some((name) => headers.get(name) !== null);
 }
 
 /**

@@ -168,8 +168,7 @@ Deno.test("who is limited to scopes reaches all keys there, by every way, and no
   }
   assertEquals(
     policy.refusalOf(SHOP, { type: "DataRequest", mode: "leader" })?.message,
-    'shop may only use plain keys that begin with "shop/", the database db that begin with ' +
-      "the bytes 026f726465727300",
+    'shop may only use plain keys that begin with "shop/", the keys under ["orders"] in the database db',
   );
 });
 

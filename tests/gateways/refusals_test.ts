@@ -7,7 +7,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import fc from "fast-check";
 import { readMessageOf, writeMessageOf } from "../../src/gateways/kv_connect/hot_messages.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../src/gateways/kv_connect/mod.ts";
-import { accessWith, bytesOf, DATABASE_ID, Door } from "./door.ts";
+import { accessWith, bytesOf, DATABASE_ID, Door, exchangeWith } from "./door.ts";
 
 const EXCHANGE = new TextEncoder().encode('{"supportedVersions":[1,2,3]}').toHex();
 
@@ -215,4 +215,37 @@ Deno.test("writes that wait count with each of their mutations, and leave room f
   leader.resolve();
   await Promise.all(answers);
   assertEquals(door.gateway.memory[0]?.bytes, 0);
+});
+
+Deno.test("watches leave room for other calls on their connection, and a proxy may have more", async () => {
+  const door = new Door(accessWith({ x: "read" }));
+  const exchange = exchangeWith("127.0.0.1");
+  const watch = (more = {}) => {
+    const headers = {
+      authorization: "Bearer x",
+      "x-denokv-version": "3",
+      "x-denokv-database-id": DATABASE_ID,
+      ...more,
+    };
+    const request = new Request("http://localhost/kv/watch", {
+      method: "POST",
+      headers,
+      body: bytesOf("0a050a03026100"),
+    });
+    return door.gateway.answer(request, exchange);
+  };
+  const open = await Array.fromAsync({ length: 190 }, () => watch());
+  assertEquals(new Set(open.map(({ status }) => status)), new Set([200]));
+  const refused = await watch();
+  assertEquals([refused.status, /open another Kv/.test(await refused.text())], [400, true]);
+  await open[0]?.body?.cancel();
+  assertEquals((await watch()).status, 200);
+  assertEquals((await watch({ "x-forwarded-for": "10.0.0.1" })).status, 200);
+  door.gateway.close();
+});
+
+Deno.test("the keys of deletes do not count towards the size of an atomic, as in Deno", async () => {
+  // A mutation of type 2 with the key ["k" × 120].
+  const deletion = `127e0a7a02${"6b".repeat(120)}001802`;
+  assertEquals((await new Door().send("/kv/atomic_write", deletion.repeat(1_000))).status, 200);
 });

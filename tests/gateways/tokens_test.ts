@@ -177,3 +177,25 @@ testOnProcesses("a token that is taken back ends what was begun with it", async 
   for (const { token } of [WRITER, READER]) assertEquals(cluster.lines.join("\n").includes(token), false);
   assertStringIncludes(cluster.lines.join("\n"), "the rights of report have changed");
 });
+
+testOnProcesses(
+  "a token with a prefix can get a key in the way of npm's client, and learns of no other",
+  async () => {
+    await using cluster = new TokenCluster();
+    const users: Token = { name: "users", role: "read", token: "drafty_token-of-users", prefix: ["a"] };
+    await cluster.start(ADMIN, users);
+    await using store = await connect({ servers: cluster.servers, timeoutMs: LIMIT_MS, token: ADMIN.token });
+    await store.database("default").put(["a", "b"], "mine");
+    await store.database("default").put(["z"], "secret");
+    /** The first pair from a key on, to the end of the database. */
+    const first = async (keyHex: string) => {
+      const length = (more: number) => (keyHex.length / 2 + more).toString(16).padStart(2, "0");
+      const body = Uint8Array.fromHex(`0a${length(7)}0a${length(0)}${keyHex}1201ff1801`);
+      const response = await cluster.call(1, "snapshot_read", body, users.token);
+      return [response.status, /mine|secret/.exec(await response.text())?.[0]];
+    };
+    assertEquals(await first("026100026200"), [200, "mine"]);
+    assertEquals(await first("026100026300"), [200, undefined]);
+    assertEquals(await first("026200"), [403, undefined]);
+  },
+);

@@ -10,6 +10,7 @@ import { bearerTokenIn } from "../../access/mod.ts";
 import type { Limits } from "../../config/mod.ts";
 import type { ShareReport } from "../../metrics/mod.ts";
 import type { MemoryShares } from "../../node/mod.ts";
+import { isFromProxy } from "../callers.ts";
 import {
   type AnswerCounter,
   type DatabaseMetrics,
@@ -138,7 +139,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
 
   async #answerCall(
     { call, space }: Route,
-    { store, watches }: Visitor,
+    { identity, store, watches }: Visitor,
     request: Request,
     body: Uint8Array,
     countMore: CountMore,
@@ -152,7 +153,11 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
       }
       case "snapshot_read":
-        return await this.countedAnswer(exchange, MESSAGE_HEADERS, () => answerRead(store, space, body));
+        return await this.countedAnswer(
+          exchange,
+          MESSAGE_HEADERS,
+          () => answerRead(store, identity, space, body),
+        );
       case "atomic_write": {
         const answer = await this.#answers.whileWriting(
           line,
@@ -160,8 +165,10 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         );
         return new Response(answer, { headers: MESSAGE_HEADERS });
       }
-      case "watch":
-        return new Response(await watches.open(space, body, line), { headers: WATCH_HEADERS });
+      case "watch": {
+        const stream = await watches.open(space, body, line, isFromProxy(request.headers));
+        return new Response(stream, { headers: WATCH_HEADERS });
+      }
     }
   }
 

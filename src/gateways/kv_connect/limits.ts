@@ -50,7 +50,8 @@ export function checkWrite(write: WriteMessage): WriteMessage {
   let valueBytes = 0;
   for (const { key, value } of mutations) {
     checkKey(key);
-    const length = value?.data.length ?? 0;
+    if (value === undefined) continue; // Deno does not count the keys of deletes
+    const { length } = value.data;
     if (length > MAX_VALUE_BYTES) throw badRequest(`Value too large (max ${MAX_VALUE_BYTES} bytes)`);
     keyBytes += key.length;
     valueBytes += length;

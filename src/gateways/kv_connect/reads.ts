@@ -4,6 +4,7 @@
  * @module
  */
 import type { Range } from "../../../packraft/mod.ts";
+import { endOfScope, type Identity } from "../../access/mod.ts";
 import { type RangeMessage, readMessageOf, readOutputOf } from "./hot_messages.ts";
 import { checkRead } from "./limits.ts";
 import { decodedRead } from "./messages.ts";
@@ -11,16 +12,30 @@ import type { ConnectStore } from "./store.ts";
 
 /** As both bounds of a range, this selects no key. */
 const NOTHING = new Uint8Array([0]);
+/** No tuple begins with this byte. */
+const AFTER_ALL_KEYS = 0xff;
 
 /** Answers a `snapshot_read` with this body. */
 export async function answerRead(
   store: ConnectStore,
+  identity: Identity,
   space: string,
   body: Uint8Array,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ranges } = checkRead(readMessageOf(body) ?? decodedRead(body));
   // A request without ranges does not wait for the store.
-  return readOutputOf(ranges.length === 0 ? [] : await store.read({ space, ranges: ranges.map(rangeOf) }));
+  if (ranges.length === 0) return readOutputOf([]);
+  return readOutputOf(
+    await store.read({ space, ranges: ranges.map((range) => rangeOf(inScope(range, identity, space))) }),
+  );
+}
+
+/** npm's client asks for one key as the first from there to the end of the database. No token with a prefix has that. */
+function inScope(range: RangeMessage, identity: Identity, space: string): RangeMessage {
+  const { start, end, limit, reverse } = range;
+  if (limit !== 1 || reverse || end.length !== 1 || end[0] !== AFTER_ALL_KEYS) return range;
+  const scopeEnd = endOfScope(identity, space, start);
+  return scopeEnd === undefined || scopeEnd.length === 0 ? range : { ...range, end: scopeEnd };
 }
 
 function rangeOf({ start, end, limit, reverse }: RangeMessage): Range {

@@ -13,12 +13,18 @@ import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
+import { badRequest } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
 const MAX_WATCHES = 10_000;
+/**
+ * Deno's client has one connection, and Deno's server lets that carry 200 requests. If all were watches, every other
+ * call would wait for ever, without a word. A proxy opens another connection instead.
+ */
+const MAX_WATCHES_PER_LINE = 190;
 /** Deno takes this much of a stream at once in any case. Longer frames are counted until it has taken all of them. */
 const SHORT_FRAME_BYTES = 64 * 1024;
 const NO_FRAME = new Uint8Array();
@@ -32,6 +38,7 @@ export class Watches {
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
+  readonly #countsByLine = new WeakMap<ClientLine, number>();
   readonly #pace: FramePace;
   #cancelCheck: (() => void) | undefined;
   #isClosed = false;
@@ -48,19 +55,29 @@ export class Watches {
     space: string,
     request: Uint8Array,
     line: ClientLine,
+    isFromProxy: boolean,
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
     const keys = checkWatch(decodedWatch(request)).keys.map(({ key }) => key.slice());
     if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
       throw new Refusal("overloaded", "this node takes no more watches at the moment");
     }
+    const count = (more: number) => this.#countsByLine.set(line, (this.#countsByLine.get(line) ?? 0) + more);
+    if (!isFromProxy && (this.#countsByLine.get(line) ?? 0) >= MAX_WATCHES_PER_LINE) {
+      throw badRequest(
+        `Too many watches on one connection (max ${MAX_WATCHES_PER_LINE}); open another Kv for more`,
+      );
+    }
+    count(1);
     const shared = this.#sharedBy(space, keys);
     const body = new WatchBody(shared, {
       pace: this.#pace,
       clock: this.#clock,
       answers: this.#answers,
       line,
-      ended: () => this.#bodies.delete(body),
+      ended: () => {
+        if (this.#bodies.delete(body)) count(-1);
+      },
     });
     this.#bodies.add(body);
     this.#cancelCheck ??= this.#clock.after(CHECK_MS, () => void this.#check());
