@@ -31,7 +31,6 @@ import type { EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_pace.ts";
 import type { ReplicaRequest } from "./asked.ts";
 import { DurableBatches } from "./durable_batches.ts";
-import type { ReplicaEvent } from "./events.ts";
 import { requireSoundState } from "./fatal_events.ts";
 import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
 import { Requests } from "./requests.ts";
@@ -114,6 +113,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       isDiskFull: () => this.#batches.isFull,
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
+      snapshotWarnings: () => this.#receiving.warningsAt(store.lastApplied),
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
       answer: (asker, responses) => output.answer(asker, responses),
       subscribed: (asker, news) => {
@@ -353,7 +353,10 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     for (const refused of ready.refused) this.#requests.refused(refused);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
     this.#sendChunks(ready);
-    for (const event of ready.events) this.#tell(event);
+    for (const event of ready.events) {
+      this.#output.tell(event);
+      if (event.kind === "role") this.#requests.noteRole(event);
+    }
   }
 
   /** Makes the waiting batches durable, and says so. Returns whether there were any. */
@@ -440,10 +443,5 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   #nameCluster(): void {
     this.#options.storage.nameCluster(this.#store.configuration?.clusterUid ?? "");
-  }
-
-  #tell(event: ReplicaEvent): void {
-    this.#output.tell(event);
-    if (event.kind === "role") this.#requests.noteRole(event);
   }
 }

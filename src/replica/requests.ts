@@ -33,6 +33,7 @@ export interface RequestsOptions<Asker> extends Omit<RequestDesk<Asker>, "nextTo
   readonly maxUncommittedBatches: number;
   readonly hasRoomForAnswers: () => boolean;
   readonly hostFacts: () => HostFacts;
+  readonly snapshotWarnings: () => readonly string[];
   readonly requestSnapshot: (asker: Asker) => void;
   readonly subscribed: (asker: Asker, news: NewsStream) => void;
 }
@@ -121,7 +122,11 @@ export class Requests<Asker> {
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       isDiskFull: this.#options.isDiskFull(),
-      warnings: [...this.#options.hostFacts().warnings, ...findingsOf(this.#raft, this.#options.store)],
+      warnings: [
+        ...this.#options.hostFacts().warnings,
+        ...this.#options.snapshotWarnings(),
+        ...findingsOf(this.#raft, this.#options.store),
+      ],
       oldestWrite: this.writes.oldest,
       waitingWrites: this.writes.size,
     });

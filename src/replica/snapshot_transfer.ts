@@ -110,9 +110,19 @@ export class SnapshotReceiving {
   #term = 0;
   /** Whether another was turned away since the last piece of it came. */
   #isStalled = false;
+  /** The last refusal, until the state has what that snapshot stands for. */
+  #refused: { readonly index: number; readonly reason: string } | undefined;
 
   constructor(storage: DurableStorage) {
     this.#storage = storage;
+  }
+
+  /** What people should know, given how far the state is. The leader sees only a transfer that does not end. */
+  warningsAt(lastApplied: number): string[] {
+    const refused = this.#refused;
+    return refused === undefined || refused.index <= lastApplied
+      ? []
+      : [`it could not take the snapshot that it is sent: ${refused.reason}`];
   }
 
   /**
@@ -134,11 +144,12 @@ export class SnapshotReceiving {
         return { kind: "stored", nextOffset: receiver.receivedBytes };
       }
       receiver.finish(state, keepsLog());
-      this.#receiver = undefined;
+      this.#receiver = this.#refused = undefined;
       return { kind: "installed", info: receiver.info };
     } catch (error) {
       if (!(error instanceof BadSnapshotError || error instanceof StorageFullError)) throw error;
       this.abort();
+      this.#refused = { index: request.lastIncludedIndex, reason: error.message };
       return { kind: "refused", reason: error.message };
     }
   }

@@ -222,6 +222,12 @@ function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
 export function directoryErrorOf(error: unknown, path: string): unknown {
   if (!(error instanceof FileSystemError)) return error;
   if (error.code === "io" || error.code === "noSpace") return new StorageIoError(error);
+  if (error.operation === "makeDirectory" && error.code === "exists") {
+    return new DataDirectoryError(
+      path,
+      `data directory ${path} cannot be made, because a link above it leads to no directory: is its volume mounted?`,
+    );
+  }
   return new DataDirectoryError(
     path,
     `data directory ${path}: ${error.message}: let the user that runs the node create, read and write it`,

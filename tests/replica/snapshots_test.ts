@@ -390,8 +390,9 @@ Deno.test("a snapshot that is not what was announced is refused, told, and asked
   }
   assertEquals(node.replica.view().lastApplied, 0);
   assert(node.told.includes("snapshotRefused"));
+  assert(node.replica.explanation().warnings?.[0]?.startsWith("it could not take the snapshot"));
   for (const piece of pieces) node.receive(2, piece);
-  assertEquals(node.replica.view().lastApplied, 101);
+  assertEquals([node.replica.view().lastApplied, node.replica.explanation().warnings], [101, undefined]);
 });
 
 Deno.test("another leader's older snapshot takes the place of one that nobody sends any more", () => {

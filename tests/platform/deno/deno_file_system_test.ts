@@ -318,6 +318,17 @@ test("a link in the place of the lock file is refused, and what it leads to stay
   assertEquals(Deno.readTextFileSync(`${temp}/letter`), "dear");
 });
 
+test("a link above the directory is followed, unless it leads nowhere", (temp) => {
+  Deno.symlinkSync(`${temp}/volume`, `${temp}/data`);
+  assertThrows(
+    () => open(`${temp}/data/1`),
+    DataDirectoryError,
+    "leads to no directory: is its volume mounted?",
+  );
+  Deno.mkdirSync(`${temp}/volume`);
+  open(`${temp}/data/1`).storage.close();
+});
+
 test("two handles of one process cannot hold the lock at once", (temp) => {
   const lock = fileSystem.lock(temp);
   assertEquals(codeOf(() => fileSystem.lock(temp)), "locked");
