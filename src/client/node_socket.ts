@@ -78,6 +78,8 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     cert,
     key,
     minVersion: "TLSv1.3",
+    // Said, because NODE_TLS_REJECT_UNAUTHORIZED=0, set for some proxy, would switch off the check below too.
+    rejectUnauthorized: true,
     checkServerIdentity(_host, { raw, subjectaltname, valid_from, valid_to }) {
       // The runtime has checked the certificate already, but Deno lets forged ones through.
       const genuine = genuineCertificate((from) => new X509Certificate(from), raw, ca);

@@ -14,6 +14,7 @@ import { silenceAt } from "../../src/explanation/silence.ts";
 import { startNode } from "../../src/gateways/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
 import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
 import { certified, CLUSTER, FOREIGN, HOME, type Wish } from "../platform/deno/certificates.ts";
 
@@ -171,5 +172,23 @@ testOnLoopback(
     assertMatch(await refusalOf("web", { authority: FOREIGN }), /its certificate is not from an authority/);
     assertMatch(await refusalOf("shop"), /its certificate is that of client "shop" of cluster "home"/);
     assertMatch(await refusalOf(undefined), /or none that it knows$/);
+  },
+);
+
+testOnProcesses(
+  "a client checks its servers also where the environment switches that off for others",
+  async () => {
+    await using cluster = new TlsCluster();
+    await cluster.start();
+    const program = `
+    import { DraftyClient } from ${JSON.stringify(import.meta.resolve("../../src/client/mod.ts"))};
+    using client = new DraftyClient(${
+      JSON.stringify(cluster.options({ ca: FOREIGN.cert }, { timeoutMs: 2_000 }))
+    });
+    console.log(await client.ping().then(() => "served", (error) => error.code));`;
+    const env = { NODE_TLS_REJECT_UNAUTHORIZED: "0" };
+    const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", "--ext=ts", program], env })
+      .output();
+    assertEquals(new TextDecoder().decode(stdout), "unreachable\n");
   },
 );
