@@ -29,44 +29,44 @@ export interface DraftyClientOptions {
    * The name and the uid of the cluster that the client may talk to; `status()` returns both. The client sends no
    * request to a node of another cluster. By default it accepts any cluster, and stays with the first one that answers.
    */
-  readonly cluster?: { readonly id?: string; readonly uid?: string };
+  readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
   /**
    * Says who asks, to a cluster that wants to know. The client sends it only to its servers and to members that they name.
    */
-  readonly token?: string;
+  readonly token?: string | undefined;
   /** How long a request may take with all its retries, in ms. By default 5,000. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * How long one attempt may take before the client asks another node, in ms. By default 1,000. The time that it waits
    * behind the answers to earlier reads does not count.
    */
-  readonly attemptTimeoutMs?: number;
+  readonly attemptTimeoutMs?: number | undefined;
   /**
    * 16 bytes, by default random. A new client with an old id numbers its writes from 1 again: the same writes are not
    * done again and get their old results, and other writes are refused.
    */
-  readonly clientId?: Uint8Array;
+  readonly clientId?: Uint8Array | undefined;
   /** Whether each request opens a connection of its own, and closes it afterwards. */
-  readonly isOneShot?: boolean;
+  readonly isOneShot?: boolean | undefined;
   /** Encrypts all connections, and makes sure that the servers are nodes of the cluster. */
-  readonly tls?: TlsOptions;
+  readonly tls?: TlsOptions | undefined;
   /** Who serves reads. By default the leader; with "any", any node does after it has asked the leader. */
-  readonly readFrom?: "leader" | "any";
+  readonly readFrom?: "leader" | "any" | undefined;
   /** Called when a node names another node as the leader. */
   readonly onRedirect?: (leader: number, address: ServerAddress) => void;
   /** Time, chance and connections; by default those of the runtime: Deno, Node or Bun. */
-  readonly platform?: ClientPlatform;
+  readonly platform?: ClientPlatform | undefined;
 }
 
 /** The options of a single call. */
 export interface CallOptions {
   /** How long this call may take with all its retries, in ms. By default the `timeoutMs` of the client. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * Ends the call at once: it rejects with the reason of the signal. A write that the client has already sent may still
    * take effect.
    */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The options of a command or a question. */
@@ -75,7 +75,7 @@ export interface MachineCallOptions extends CallOptions {
    * The name of the state machine that the bytes are for. A cluster that runs another one refuses them, with the reason
    * `otherMachine`. By default any machine takes them.
    */
-  readonly machine?: string;
+  readonly machine?: string | undefined;
 }
 
 /** The checked options, with the defaults filled in. */

@@ -30,14 +30,14 @@ export interface TlsOptions {
   /** The certificates of the authorities that the cluster trusts. */
   readonly ca: string;
   /** The certificate of this client. It can stand for a token. */
-  readonly cert?: string;
+  readonly cert?: string | undefined;
   /** The private key for that certificate. */
-  readonly key?: string;
+  readonly key?: string | undefined;
   /**
    * Whether to connect without TLS to servers that do not use it. That is for the time in which a cluster changes over:
    * whoever controls the network can then read all, tokens too.
    */
-  readonly isOptional?: boolean;
+  readonly isOptional?: boolean | undefined;
 }
 
 /** What a client demands of a server with TLS. */

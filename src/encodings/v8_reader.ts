@@ -95,6 +95,10 @@ class V8Reader {
         return this.#viewOf(this.#resizableBuffer());
       case TAG.error:
         return this.#error();
+      case TAG.hostObject:
+        throw new TypeError(
+          "this value holds an object of Deno, such as a Blob: only Deno.openKv can read it",
+        );
     }
     throw input.broken(`nothing begins with ${tag}`);
   }

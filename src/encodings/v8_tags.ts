@@ -37,6 +37,8 @@ export const TAG = {
   denseArray: code("A"),
   denseArrayEnd: code("$"),
   date: code("D"),
+  /** An object of the runtime, in a format of that runtime. */
+  hostObject: code("\\"),
   trueObject: code("y"),
   falseObject: code("x"),
   numberObject: code("n"),

@@ -9,7 +9,10 @@ import { V8Output } from "./v8_output.ts";
 import { ERROR_CLASS_TAGS, ERROR_TAG, REG_EXP_FLAGS, TAG, VIEW_OF_RESIZABLE, VIEW_TAGS } from "./v8_tags.ts";
 import { viewClass } from "./view_class.ts";
 
-/** Throws a `TypeError` for what cannot be stored: functions, symbols, promises and weak collections. */
+/**
+ * Throws a `TypeError` for what cannot be stored: functions, symbols, promises, weak collections, objects of the runtime
+ * such as a `Blob`, and what is nested more than 1,000 deep.
+ */
 export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
   const writer = new V8Writer();
   writer.value(value);
@@ -20,6 +23,7 @@ export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
 const UNCLONABLE = new Set([
   "Arguments",
   "AsyncGenerator",
+  "DOMException",
   "Generator",
   "Promise",
   "SharedArrayBuffer",
@@ -28,10 +32,16 @@ const UNCLONABLE = new Set([
   "WeakSet",
 ]);
 
+/** Classes that have a format of their own, also if a subclass gives itself another name. */
+const BUILT_IN = [Map, Set, Date, RegExp, Error, ArrayBuffer];
+/** The reader needs more stack than the writer. What is stored has to be readable. */
+const MAX_DEPTH = 1_000;
+
 class V8Writer {
   readonly output = new V8Output();
   /** The position of each object so far. An object that comes again is written as a reference, so circles end. */
   readonly #places = new Map<object, number>();
+  #depth = 0;
 
   value(value: unknown): void {
     const { output } = this;
@@ -48,7 +58,12 @@ class V8Writer {
       case "string":
         return output.text(value);
       case "object":
-        return value === null ? output.tag(TAG.null) : this.#object(value);
+        if (value === null) return output.tag(TAG.null);
+        if (++this.#depth > MAX_DEPTH) {
+          throw new TypeError(`Value is nested too deeply (max ${MAX_DEPTH} levels)`);
+        }
+        this.#object(value);
+        return void this.#depth--;
       default:
         throw new TypeError(`${String(value)} could not be cloned.`);
     }
@@ -72,12 +87,14 @@ class V8Writer {
     if (ArrayBuffer.isView(object)) return this.#view(object);
     // Checked by its kind and not by its class, because it may come from another realm.
     const kind = kindOf(object);
-    if (UNCLONABLE.has(kind) || kind.endsWith(" Iterator")) {
-      throw new TypeError(`#<${kind}> could not be cloned.`);
+    if (kind === "Object") return this.#plain(object);
+    if (!UNCLONABLE.has(kind)) {
+      const name = BUILT_IN.find((Class) => object instanceof Class)?.name ?? kind;
+      if (Object.hasOwn(this.#writers, name)) return this.#writers[name]?.(object as never);
+      // A class with a name of its own and no properties keeps its state elsewhere. It would come back as {}.
+      if (Object.keys(object).length > 0) return this.#plain(object);
     }
-    const write = this.#writers[kind];
-    if (write === undefined) this.#plain(object);
-    else write(object as never);
+    throw new TypeError(`#<${kind}> could not be cloned.`);
   }
 
   readonly #writers: Readonly<Record<string, (object: never) => void>> = {
@@ -97,14 +114,14 @@ class V8Writer {
     Map: (map: Map<unknown, unknown>) => {
       this.output.tag(TAG.map);
       // Copied first: a getter among the values may change the map during the write.
-      const items = [...map].flat(1);
+      const items = [...Map.prototype.entries.call(map)].flat(1);
       for (const item of items) this.value(item);
       this.output.tag(TAG.mapEnd);
       this.output.varint(items.length);
     },
     Set: (set: Set<unknown>) => {
       this.output.tag(TAG.set);
-      const items = [...set];
+      const items = [...Set.prototype.values.call(set)];
       for (const item of items) this.value(item);
       this.output.tag(TAG.setEnd);
       this.output.varint(items.length);
@@ -180,7 +197,7 @@ class V8Writer {
   #error(error: Error): void {
     const { output } = this;
     output.tag(TAG.error);
-    const classTag = ERROR_CLASS_TAGS[error.name];
+    const classTag = Object.hasOwn(ERROR_CLASS_TAGS, error.name) ? ERROR_CLASS_TAGS[error.name] : undefined;
     if (classTag !== undefined) output.tag(classTag);
     if (Object.hasOwn(error, "message")) {
       output.tag(ERROR_TAG.message);

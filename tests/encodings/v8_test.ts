@@ -99,3 +99,36 @@ Deno.test("broken bytes give a value or a TypeError, soon, and never much memory
   }
   assert(refused > 500);
 });
+
+Deno.test("an object whose state does not show in its properties is refused, and not stored as {}", () => {
+  const hidden = [
+    Temporal.PlainDate.from("2020-01-01"),
+    new Blob(["x"]),
+    new DOMException("x"),
+    Object(Symbol()),
+  ];
+  for (const value of hidden) assertThrows(() => encodeV8({ value }), TypeError, "could not be cloned");
+});
+
+Deno.test("a class that names itself, or iterates in its own way, is written as V8 writes it", () => {
+  class Scores extends Map<string, number> {
+    override [Symbol.toStringTag] = "Scores";
+    override [Symbol.iterator]() {
+      return this.values() as never;
+    }
+  }
+  const named = (name: string) => ({ digits: 1, [Symbol.toStringTag]: name });
+  for (const value of [new Scores([["a", 1], ["b", 2]]), named("Decimal"), named("constructor")]) {
+    assertEquals(encodeV8(value).toHex(), byV8(value).toHex());
+  }
+});
+
+Deno.test("what is nested as deeply as it may be can be read", () => {
+  const nested = (depth: number): unknown => depth === 0 ? 0 : new Map([[0, nested(depth - 1)]]);
+  assert(decodeV8(encodeV8(nested(1_000))) instanceof Map);
+  assertThrows(() => encodeV8(nested(1_001)), TypeError, "max 1000 levels");
+});
+
+Deno.test("an object of Deno is named as such, and not as damage", () => {
+  assertThrows(() => decodeV8(Uint8Array.of(0xff, 15, 0x5c)), TypeError, "only Deno.openKv can read it");
+});

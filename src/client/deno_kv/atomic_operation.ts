@@ -56,7 +56,8 @@ export class AtomicOperation {
 
   /** Each key must have the given versionstamp. Else `commit` writes nothing. */
   check(...checks: AtomicCheck[]): this {
-    this.#checks.push(...checks);
+    // Copies: a check is often an entry, which the caller may go on to change.
+    this.#checks.push(...checks.map(({ key, versionstamp }) => ({ key, versionstamp })));
     return this;
   }
 

@@ -25,7 +25,7 @@ export type KvListSelector =
 /** How they are listed. */
 export type KvListOptions = {
   limit?: number;
-  cursor?: string;
+  cursor?: string | undefined;
   reverse?: boolean;
   consistency?: KvConsistencyLevel;
   batchSize?: number;

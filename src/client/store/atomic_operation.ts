@@ -33,11 +33,11 @@ export interface Lifetime {
   /**
    * In ms. The pair goes after this time; only time in which the cluster has a leader counts, whatever the clocks say.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
   /** The pair goes at this time, by the wall clock of the leader. */
-  readonly expiresAt?: Date;
+  readonly expiresAt?: Date | undefined;
   /** The pair goes when this lease ends. */
-  readonly lease?: Lease;
+  readonly lease?: Lease | undefined;
 }
 
 /** The names of the options in a {@linkcode Lifetime}. */

@@ -42,11 +42,11 @@ export type Value = string | Uint8Array | EncodedValue;
 /** A part of a space, in the order of its keys. An empty object selects the whole space. */
 export interface Selector {
   /** What the keys begin with. As in Deno KV, a tuple selects the longer tuples that begin with it, and not itself. */
-  readonly prefix?: Key;
+  readonly prefix?: Key | undefined;
   /** The first key of the range. */
-  readonly from?: Key;
+  readonly from?: Key | undefined;
   /** The end of the range; this key is not in it. */
-  readonly before?: Key;
+  readonly before?: Key | undefined;
 }
 
 const BOUNDS: readonly string[] = ["prefix", "from", "before"] satisfies (keyof Selector)[];

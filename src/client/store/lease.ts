@@ -16,7 +16,7 @@ export interface LeaseOptions extends CallOptions {
    * How long the lease lasts after its last renewal, in ms. If this program dies, others wait this long for what the
    * lease holds. From 100 ms to 24 days; by default 10,000.
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: number | undefined;
 }
 
 const DEFAULT_TTL_MS = 10_000;

@@ -12,18 +12,18 @@ import { boundsOf, nextKey, type Selector } from "./keys.ts";
 /** Which part of a range is listed, and how. */
 export interface ListOptions extends CallOptions {
   /** The greatest number of entries. By default there is no limit. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** Whether the last key comes first. */
-  readonly reverse?: boolean;
+  readonly reverse?: boolean | undefined;
   /** Whether the values are left out; they are empty then. */
-  readonly keysOnly?: boolean;
+  readonly keysOnly?: boolean | undefined;
   /** How many entries one request fetches. By default 100. */
-  readonly pageSize?: number;
+  readonly pageSize?: number | undefined;
   /**
    * Whether all entries are as they were at one moment. The list then has a connection of its own, and fails if the
    * node goes away. By default each page shows a moment of its own, and another node can serve the next page.
    */
-  readonly oneMoment?: boolean;
+  readonly oneMoment?: boolean | undefined;
 }
 
 const DEFAULT_PAGE_SIZE = 100;

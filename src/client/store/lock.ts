@@ -35,9 +35,9 @@ const LEAVE_MS = 1_000;
 /** How long to wait for a lock, and what others see of its holder. */
 export interface LockOptions extends LeaseOptions {
   /** How long to wait for the lock, in ms. By default without limit. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** What others see of the holder, such as a host or an address. */
-  readonly value?: string;
+  readonly value?: string | undefined;
 }
 
 /** The holder of a lock. */

@@ -41,7 +41,7 @@ export interface Snapshot {
 /** What to watch: single keys, a range, or both. An empty object watches all keys. */
 export interface Watched extends Selector {
   /** Single keys. */
-  readonly keys?: readonly Key[];
+  readonly keys?: readonly Key[] | undefined;
 }
 
 /**

@@ -37,9 +37,9 @@ export interface WatchOptions {
    * The watch tells the changes after this version: that of an entry, a list or a commit. By default it begins when the
    * loop begins.
    */
-  readonly after?: string;
+  readonly after?: string | undefined;
   /** Ends the watch without an error. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const FIRST_PAUSE_MS = 20;
