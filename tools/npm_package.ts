@@ -69,7 +69,9 @@ async function transpile(sources: readonly string[], folder: string): Promise<vo
 /** Modules import files that are there, and nobody learns where the package was made. `path` is from its top. */
 function forNpm(path: string, text: string): string {
   const toTop = "../".repeat(path.split("/").length - 1);
-  return text
+  // Else a project whose `lib` ends with es2022 finds errors in our declarations.
+  const needsLib = path.endsWith(".d.ts") && /Disposable|Symbol\.(async)?[dD]ispose/.test(text);
+  return (needsLib ? '/// <reference lib="esnext.disposable" />\n' : "") + text
     .replace(/^\/\/\/ <amd-module .*\n/m, "")
     .replaceAll(`import("${ROOT.href}`, `import("${toTop}`)
     .replace(/((?:from|import)\s*\(?\s*"\.[^"]*)\.ts"/g, '$1.js"');
