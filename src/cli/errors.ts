@@ -220,7 +220,7 @@ function isOfRequest(error: DraftyError): error is ClientError {
 /** The text for standard error. */
 export function sentenceOf({ exitCode, message: whole, code, outcome }: ErrorEnd, isJson: boolean): string {
   // Errors repeat what was typed, and a token can be typed in the place of anything.
-  const message = whole.replaceAll(/drafty_[\w-]{40,}/g, "(a token)");
+  const message = whole.replaceAll(/drafty_(?=[\w-]*[A-Z])[\w-]{43,}/g, "(a token)");
   if (!isJson) return `drafty: ${message}\n`;
   return jsonLine({
     error: message,

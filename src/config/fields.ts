@@ -162,7 +162,7 @@ function isTableArray(value: unknown): value is Record<string, unknown>[] {
 }
 
 /** A token, or a private key: in PEM, as the base64 in that, or as the base64 of that. */
-const SECRET = /drafty_[\w-]{40}|PRIVATE KEY|^(M[CEHI]|LS0t)[\w+/=\s]{60,}$/;
+const SECRET = /^drafty_(?=.*[A-Z])[\w-]{43}$|-BEGIN .*PRIVATE KEY|^(M[CEHI]|LS0t)[\w+/=\s]{60,}$/;
 
 function isSecret(value: unknown): boolean {
   return typeof value === "string" && SECRET.test(value);

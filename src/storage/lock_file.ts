@@ -9,7 +9,7 @@
  * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node last changed its log without
  * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
  * file that was changed after its last batch would be taken for one that was put back. If there is nothing to tell, the
- * file is empty.
+ * file is empty. A text is written over the one before, so after a crash the end of a longer one may follow it.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export function encodeLockText({ pid, notedMs }: LockNote): Uint8Array<ArrayBuff
 export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
   if (bytes.length === 0) return NOTHING;
   const [, text = "", pid, notedMs, checksum] =
-    /^((\d+) (\d+)) ([0-9a-f]{8})\n$/.exec(new TextDecoder().decode(bytes)) ?? [];
+    /^((\d+) (\d+)) ([0-9a-f]{8})\n(?:[0-9a-f ]*\n)?$/.exec(new TextDecoder().decode(bytes)) ?? [];
   return checksum === checksumOf(text) ? { pid: Number(pid), notedMs: Number(notedMs) } : undefined;
 }
 

@@ -8,7 +8,7 @@ import type { DiskGuard } from "./disk_guard.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotReader } from "./durable_storage.ts";
 import { BadSnapshotError } from "./errors.ts";
 import { FILE_HEADER_BYTES } from "./file_header.ts";
-import { FileSystemError, type ReadFile } from "./file_system.ts";
+import type { ReadFile } from "./file_system.ts";
 import { PageCheck } from "./page_check.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";
 
@@ -85,8 +85,8 @@ export class SnapshotFileReader implements SnapshotReader {
   readonly info: SnapshotInfo;
   readonly #guard: DiskGuard;
   readonly #file: ReadFile;
-  /** Goes along with the follower that is furthest. */
-  readonly #check = new PageCheck();
+  /** A check goes along with each transfer. It waits here, by the offset of the next piece. */
+  readonly #checks = new Map<number, PageCheck>();
 
   constructor(guard: DiskGuard, info: SnapshotInfo, file: ReadFile) {
     this.info = info;
@@ -94,30 +94,30 @@ export class SnapshotFileReader implements SnapshotReader {
     this.#file = file;
   }
 
+  /** A follower would refuse damaged bytes, and ask for the same ones again, for ever. So they are checked here too. */
   read(offset: number, maxBytes: number): Uint8Array {
-    const wanted = Math.max(0, Math.min(maxBytes, this.info.totalBytes - offset));
-    const bytes = new Uint8Array(wanted);
-    this.#guard.attempt(() => {
-      const start = FILE_HEADER_BYTES + offset;
-      const count = this.#file.read(start, bytes);
-      if (count === wanted) return;
-      throw new FileSystemError("io", "read", this.#file.path, `it ends at byte ${start + count}`);
-    });
-    this.#requireSound(offset, bytes);
-    return bytes;
+    const bytes = new Uint8Array(Math.max(0, Math.min(maxBytes, this.info.totalBytes - offset)));
+    const start = FILE_HEADER_BYTES + offset;
+    const count = this.#guard.attempt(() => this.#file.read(start, bytes));
+    if (count === bytes.length && this.#isSound(offset, bytes)) return bytes;
+    const end = start + bytes.length;
+    throw new SnapshotDamage(end, `${this.#file.path} is not what was written, before byte ${end}`);
   }
 
-  /** A follower would refuse damaged bytes, and ask for the same ones again, for ever. */
-  #requireSound(offset: number, bytes: Uint8Array): void {
-    const checkedBytes = this.#check.totalBytes - offset;
-    if (checkedBytes < 0) return; // a transfer that another leader began; if it is refused, it begins again at 0
+  #isSound(offset: number, bytes: Uint8Array): boolean {
+    const check = offset === 0 ? new PageCheck() : this.#checks.get(offset);
+    // A piece that is sent again, or a transfer that another leader began. One that is refused begins again at 0.
+    if (check === undefined) return true;
+    this.#checks.delete(offset);
     try {
-      this.#check.push(bytes.subarray(checkedBytes));
+      check.push(bytes);
     } catch (error) {
-      if (!(error instanceof BadSnapshotError)) throw error;
-      const end = FILE_HEADER_BYTES + offset + bytes.length;
-      throw new SnapshotDamage(end, `${this.#file.path} is not what was written, before byte ${end}`);
+      if (error instanceof BadSnapshotError) return false;
+      throw error;
     }
+    if (check.totalBytes === this.info.totalBytes) return check.isComplete;
+    this.#checks.set(check.totalBytes, check);
+    return true;
   }
 
   close(): void {

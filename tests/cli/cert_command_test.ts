@@ -210,6 +210,7 @@ certTest("a node refuses a certificate of its own that the other nodes would ref
       [{ extension: new x509.ExtendedKeyUsageExtension([serverAuth]) }, "is not for clients"],
       [{ extension: new x509.ExtendedKeyUsageExtension([clientAuth]) }, "is not for servers"],
       [{ extension: new x509.BasicConstraintsExtension(true) }, "is that of an authority"],
+      [{ extension: new x509.CertificatePolicyExtension(["1.2.3.4"], true) }, "has a critical extension"],
       [{ hash: "SHA-1" }, "is signed with SHA-1"],
     ] as const
   ) assertThrows(await reading(change), DraftyError, reason);

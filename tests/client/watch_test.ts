@@ -146,3 +146,16 @@ Deno.test("a second loop over a watch goes on in the middle of a write, where th
   }
   assertEquals(told, ["2,0", "2,1", "2,2", "3,0"]);
 });
+
+Deno.test("two loops over one watch miss nothing between them", async () => {
+  const over = new AbortController();
+  const watch = new ChangeWatch(
+    new NewsWalk(nodesWith([0, 5, 5, 5], []), { ...WATCH, afterVersion: 1 }, over.signal),
+  );
+  const told = new Set<string>();
+  const work = async () => {
+    for await (const { key } of watch) if (told.add(key.join()).has("4,4")) over.abort();
+  };
+  await Promise.all([work(), work()]);
+  assertEquals(told.size, 15);
+});

@@ -376,6 +376,8 @@ Deno.test("a secret in the place of its path is refused, and not repeated", () =
     const { message } = assertThrows(() => parseClusterConfig(`${table}\n${NODE_1}`, "f"), ConfigError);
     assertEquals(message.includes("aB3"), false, message);
   }
+  const name = `drafty_${"0123456789".repeat(4)}abc`;
+  parseClusterConfig(`[cluster]\nid = "${name}"\n[storage]\ndirectory = "/volumes/${name}"\n${NODE_1}`, "f");
 });
 
 Deno.test("what only looks like an address, or like a home directory, is refused", () => {

@@ -307,6 +307,7 @@ await step("keys at once: 11", () => kv.getMany(Array(11).fill(["a"])));
 await step("checks: 100", () => many(100, (a, i) => a.check({ key: ["c", i], versionstamp: null })).commit());
 await step("checks: 101", () => many(101, (a, i) => a.check({ key: ["c", i], versionstamp: null })).commit());
 await step("mutations: 1,000", () => many(1_000, (a, i) => a.set(["m", i], i)).commit());
+await step("deletes of long keys", () => many(1_000, (a, i) => a.delete(["x".repeat(100), i])).commit());
 await step("mutations: 1,001", () => many(1_001, (a, i) => a.set(["m", i], i)).commit());
 await step(
   "all mutations too long",

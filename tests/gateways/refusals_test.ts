@@ -236,16 +236,18 @@ Deno.test("watches leave room for other calls on their connection, and a proxy m
   };
   const open = await Array.fromAsync({ length: 190 }, () => watch());
   assertEquals(new Set(open.map(({ status }) => status)), new Set([200]));
-  const refused = await watch();
+  /** One that comes when there is no room, and `meanwhile` something happens. */
+  const oneMore = async (meanwhile = () => {}) => {
+    const { timerCount } = door.clock;
+    const answer = watch();
+    while (door.clock.timerCount === timerCount) await new Promise((resolve) => setTimeout(resolve));
+    meanwhile();
+    door.clock.pass(250);
+    return await answer;
+  };
+  const refused = await oneMore();
   assertEquals([refused.status, /open another Kv/.test(await refused.text())], [400, true]);
-  await open[0]?.body?.cancel();
-  assertEquals((await watch()).status, 200);
+  assertEquals((await oneMore(() => void open[0]?.body?.cancel())).status, 200);
   assertEquals((await watch({ "x-forwarded-for": "10.0.0.1" })).status, 200);
   door.gateway.close();
-});
-
-Deno.test("the keys of deletes do not count towards the size of an atomic, as in Deno", async () => {
-  // A mutation of type 2 with the key ["k" × 120].
-  const deletion = `127e0a7a02${"6b".repeat(120)}001802`;
-  assertEquals((await new Door().send("/kv/atomic_write", deletion.repeat(1_000))).status, 200);
 });

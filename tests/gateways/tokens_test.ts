@@ -196,6 +196,7 @@ testOnProcesses(
     };
     assertEquals(await first("026100026200"), [200, "mine"]);
     assertEquals(await first("026100026300"), [200, undefined]);
+    assertEquals(await first("02610002620000"), [403, undefined], "a list that goes on");
     assertEquals(await first("026200"), [403, undefined]);
   },
 );

@@ -3,6 +3,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { CorruptLogError, describeDamage, StorageError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
+import { decodeLockText, encodeLockText } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
 import {
@@ -134,6 +135,12 @@ Deno.test("byte sweep: a flip of any byte of any file of a directory is detected
   }
   assertEquals(flips, files.reduce((sum, path) => sum + disk.read(path).length, 0));
   assertEquals(describeOpened(open(disk, OPTIONS)), expected);
+});
+
+Deno.test("the note in a lock file counts also before the end of a longer one", () => {
+  const text = encodeLockText({ pid: 1_234_567, notedMs: 5 });
+  text.set(encodeLockText({ pid: 0, notedMs: 7 }));
+  assertEquals(decodeLockText(text), { pid: 0, notedMs: 7 });
 });
 
 Deno.test("byte sweep: a flip of any byte of the lock file is seen by those who inspect", () => {

@@ -5,7 +5,7 @@ import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import { BadSnapshotError, StorageFullError, StorageIoError } from "../../src/storage/errors.ts";
 import { PageCheck } from "../../src/storage/page_check.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
-import { readPages } from "../../src/storage/snapshot_reader.ts";
+import { readPages, SnapshotDamage } from "../../src/storage/snapshot_reader.ts";
 import {
   after,
   appendAndSync,
@@ -367,7 +367,7 @@ Deno.test("disk-full: a received snapshot for whose segment there is no room kee
   }
 });
 
-Deno.test("SnapshotReader tells a failing disk as such", () => {
+Deno.test("SnapshotReader tells a file that was cut as damaged, and the log goes on", () => {
   const disk = makeDisk();
   const remembered = remember(4);
   const { storage } = fill(disk, remembered);
@@ -375,8 +375,27 @@ Deno.test("SnapshotReader tells a failing disk as such", () => {
   const reader = storage.openSnapshot();
   const file = disk.openAppend(`d/${snapshotName(3)}`, { create: false });
   file.truncate(540);
-  assertThrows(() => reader?.read(0, 1000), StorageIoError, "it ends at byte 540");
-  assertThrows(() => storage.append(persist(undefined, entry(5, 1))), StorageIoError);
+  assertThrows(() => reader?.read(0, 1000), SnapshotDamage, "is not what was written");
+  storage.append(persist(undefined, entry(5, 1)));
+});
+
+Deno.test("SnapshotReader notices every flip, also in what it has sent before", () => {
+  const disk = makeDisk();
+  const remembered = remember(4);
+  const { storage } = fill(disk, remembered);
+  const { totalBytes } = takeSnapshot(storage, remembered, 3);
+  const path = `d/${snapshotName(3)}`;
+  const reader = storage.openSnapshot();
+  const send = () => {
+    for (let offset = 0; offset < totalBytes; offset += 10) reader?.read(offset, 10);
+  };
+  send();
+  for (let at = disk.read(path).length - totalBytes; at < disk.read(path).length; at++) {
+    disk.flipBit(path, at, 3);
+    assertThrows(send, SnapshotDamage, undefined, `byte ${at}`);
+    disk.flipBit(path, at, 3);
+  }
+  send();
 });
 
 Deno.test("a disk that fails while a snapshot is written refuses everything from then on", () => {

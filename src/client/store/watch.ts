@@ -148,7 +148,7 @@ export function isFinalError(error: unknown): boolean {
 /** Changes in order: walk it with `for await`. */
 export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
-  /** The rest of the last part. The walk tells it no second time, so it waits here for the next loop. */
+  /** The rest of the last part, the next change last. The walk tells it no second time, so it waits here for the next loop. */
   #untold: Change[] = [];
 
   /** Use `store.watch()`. */
@@ -177,14 +177,15 @@ export class ChangeWatch implements AsyncIterable<Change> {
         const { done, value: part } = await walk.next();
         if (done) return;
         const version = versionstampOf(part.version);
-        this.#untold = part.changes.map(({ kind, key, value, encoding }) => ({
+        const fresh = part.changes.map(({ kind, key, value, encoding }) => ({
           kind,
           key,
           value,
           encoding,
           version,
-        }))
-          .reverse();
+        }));
+        // Another loop over this watch may have left some here meanwhile.
+        this.#untold = [...fresh.reverse(), ...this.#untold];
       }
     } finally {
       await walk.return();

@@ -5,6 +5,7 @@
  * @module
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
+import { MutationType } from "./datapath_pb.ts";
 import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
 import { badRequest } from "./refusals.ts";
 
@@ -48,10 +49,10 @@ export function checkWrite(write: WriteMessage): WriteMessage {
   for (const { key } of checks) checkKey(key);
   let keyBytes = 0;
   let valueBytes = 0;
-  for (const { key, value } of mutations) {
+  for (const { key, value, mutationType } of mutations) {
     checkKey(key);
-    if (value === undefined) continue; // Deno does not count the keys of deletes
-    const { length } = value.data;
+    if (mutationType === MutationType.M_DELETE) continue; // Deno does not count their keys
+    const length = value?.data.length ?? 0;
     if (length > MAX_VALUE_BYTES) throw badRequest(`Value too large (max ${MAX_VALUE_BYTES} bytes)`);
     keyBytes += key.length;
     valueBytes += length;

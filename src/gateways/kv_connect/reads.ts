@@ -5,6 +5,7 @@
  */
 import type { Range } from "../../../packraft/mod.ts";
 import { endOfScope, type Identity } from "../../access/mod.ts";
+import { tupleIn } from "../../encodings/mod.ts";
 import { type RangeMessage, readMessageOf, readOutputOf } from "./hot_messages.ts";
 import { checkRead } from "./limits.ts";
 import { decodedRead } from "./messages.ts";
@@ -34,7 +35,8 @@ export async function answerRead(
 function inScope(range: RangeMessage, identity: Identity, space: string): RangeMessage {
   const { start, end, limit, reverse } = range;
   if (limit !== 1 || reverse || end.length !== 1 || end[0] !== AFTER_ALL_KEYS) return range;
-  const scopeEnd = endOfScope(identity, space, start);
+  // A list goes on right after a key, and that is no tuple. It must be refused, and not end where the scope does.
+  const scopeEnd = tupleIn(start) && endOfScope(identity, space, start);
   return scopeEnd === undefined || scopeEnd.length === 0 ? range : { ...range, end: scopeEnd };
 }
 

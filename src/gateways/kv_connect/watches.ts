@@ -25,6 +25,8 @@ const MAX_WATCHES = 10_000;
  * call would wait for ever, without a word. A proxy opens another connection instead.
  */
 const MAX_WATCHES_PER_LINE = 190;
+/** Deno may hand over a request before it tells of the watches that the client has cancelled earlier. */
+const CANCEL_MS = 250;
 /** Deno takes this much of a stream at once in any case. Longer frames are counted until it has taken all of them. */
 const SHORT_FRAME_BYTES = 64 * 1024;
 const NO_FRAME = new Uint8Array();
@@ -59,16 +61,17 @@ export class Watches {
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
     const keys = checkWatch(decodedWatch(request)).keys.map(({ key }) => key.slice());
-    if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
-      throw new Refusal("overloaded", "this node takes no more watches at the moment");
-    }
-    const count = (more: number) => this.#countsByLine.set(line, (this.#countsByLine.get(line) ?? 0) + more);
-    if (!isFromProxy && (this.#countsByLine.get(line) ?? 0) >= MAX_WATCHES_PER_LINE) {
+    const isFull = () => !isFromProxy && (this.#countsByLine.get(line) ?? 0) >= MAX_WATCHES_PER_LINE;
+    if (isFull()) await new Promise<void>((resolve) => this.#clock.after(CANCEL_MS, resolve));
+    if (isFull()) {
       throw badRequest(
         `Too many watches on one connection (max ${MAX_WATCHES_PER_LINE}); open another Kv for more`,
       );
     }
-    count(1);
+    if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
+      throw new Refusal("overloaded", "this node takes no more watches at the moment");
+    }
+    this.#count(line, 1);
     const shared = this.#sharedBy(space, keys);
     const body = new WatchBody(shared, {
       pace: this.#pace,
@@ -76,7 +79,7 @@ export class Watches {
       answers: this.#answers,
       line,
       ended: () => {
-        if (this.#bodies.delete(body)) count(-1);
+        if (this.#bodies.delete(body)) this.#count(line, -1);
       },
     });
     this.#bodies.add(body);
@@ -111,6 +114,10 @@ export class Watches {
     }
     const isDue = this.#bodies.size > 0 && !this.#isClosed;
     this.#cancelCheck = isDue ? this.#clock.after(CHECK_MS, () => void this.#check()) : undefined;
+  }
+
+  #count(line: ClientLine, more: number): void {
+    this.#countsByLine.set(line, (this.#countsByLine.get(line) ?? 0) + more);
   }
 
   #endAll(): void {

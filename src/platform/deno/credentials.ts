@@ -22,6 +22,8 @@ const LEAST_RSA_BITS = 2_048;
 /** Object identifiers in DER (RFC 5280, 4.2.1.12): of the list of a certificate's uses, and of the two that a node has. */
 const LIST_OF_USES = "0603551d25";
 const USES = { servers: "06082b06010505070301", clients: "06082b06010505070302" };
+/** The mark of a critical extension, after another identifier than those of uses, names and constraints. */
+const UNKNOWN_CRITICAL = /^(..)*?(?<!0603551d(0f|11|13|1e|1f|25))0101ff04/;
 
 /** The paths of the files. */
 export interface CredentialPaths {
@@ -102,8 +104,11 @@ function unfitnessOf(own: X509Certificate): string | undefined {
   if (own.ca) return "is that of an authority; give one with CA:FALSE";
   const { signatureAlgorithm = "" } = own as { signatureAlgorithm?: string }; // newer than Deno's types
   if (/sha1/i.test(signatureAlgorithm)) return "is signed with SHA-1; give one with SHA-256";
-  // Deno does not tell the uses. Five bytes and more are not found by chance.
+  // Deno does not tell the extensions. Four bytes are there by chance in one certificate of ten million.
   const has = (identifier: string) => own.raw.includes(identifier, 0, "hex");
+  if (UNKNOWN_CRITICAL.test(own.raw.toString("hex"))) {
+    return "has a critical extension that Deno does not know; give one in which only names and uses are critical";
+  }
   const [missing] = Object.entries(USES).find(([, use]) => has(LIST_OF_USES) && !has(use)) ?? [];
   if (missing === undefined) return undefined;
   return `is not for ${missing}, and a node is server and client; give one with extendedKeyUsage = serverAuth, clientAuth`;

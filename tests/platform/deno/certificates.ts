@@ -41,7 +41,7 @@ export function serverOnly(name: CertifiedName): Promise<KeyPair> {
   return altered(name, { extension: new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]) });
 }
 
-/** From the trusted authority, with another hash or another extension of the same type than `drafty cert` gives it. */
+/** From the trusted authority, but with another hash, or with an extension that is new or replaces the usual one. */
 export async function altered(
   name: CertifiedName,
   { extension, hash = "SHA-256" }: { extension?: x509.Extension; hash?: string },
@@ -63,7 +63,10 @@ export async function altered(
       false,
       ["sign"],
     ),
-    extensions: usual.extensions.map((found) => found.type === extension?.type ? extension : found),
+    extensions: [
+      ...usual.extensions.filter(({ type }) => type !== extension?.type),
+      ...extension ? [extension] : [],
+    ],
   });
   return { cert: made.toString("pem"), key };
 }
