@@ -204,12 +204,6 @@ await step("atomic: if it is as it was", async () => {
   const change = () => kv.atomic().check(entry).set(["new"], 2).commit();
   return [await change(), await change(), await kv.get(["new"])];
 });
-await step("atomic: an entry that is changed after its check", async () => {
-  const entry = await kv.get(["checked"]);
-  const change = kv.atomic().check(entry).set(["checked"], 2);
-  entry.versionstamp = (await kv.set(["checked"], 5)).versionstamp;
-  return [(await change.commit()).ok, (await kv.get(["checked"])).value, await kv.delete(["checked"])];
-});
 await step("atomic: a versionstamp of nobody", () => {
   return kv.atomic().check({ key: ["new"], versionstamp: "00000000000000000000" }).set(["new"], 3).commit();
 });

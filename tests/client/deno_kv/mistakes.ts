@@ -52,6 +52,13 @@ export const MISTAKES: readonly ((kv: Deno.Kv) => unknown)[] = [
   (kv) => kv.list({ prefix: ["a"] }).cursor,
   (kv) => kv.watch(Array(11).fill(["a"])),
   (kv) => kv.atomic().check({ key: ["a"], versionstamp: "xx" }).commit(),
+  async (kv) => {
+    // The check is of the entry as it was then.
+    const entry: Untyped = await kv.get(["checked"]);
+    const change = kv.atomic().check(entry).set(["checked"], 2);
+    entry.versionstamp = (await kv.set(["checked"], 5)).versionstamp;
+    return (await change.commit()).ok;
+  },
   (kv) => kv.atomic().check({ key: [], versionstamp: null }).commit(),
   (kv) => kv.atomic().check({ key: ["x".repeat(3_000)], versionstamp: null }).commit(),
   (kv) => kv.atomic().mutate({ type: "foo", key: ["a"], value: 5 } as Untyped),
