@@ -7,8 +7,8 @@
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
-import type { Identity, Scope } from "./identity.ts";
 import { tupleIn } from "../encodings/mod.ts";
+import type { Identity, Scope } from "./identity.ts";
 import { type Lack, lackFor, type PairsOfLease } from "./request_rights.ts";
 
 /** What a caller shows to prove its identity. */

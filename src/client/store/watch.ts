@@ -148,7 +148,7 @@ export function isFinalError(error: unknown): boolean {
 /** Changes in order: walk it with `for await`. */
 export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
-  /** The rest of the last part, the next change last. The walk tells it no second time, so it waits here for the next loop. */
+  /** The rest of the last part, in reverse order. The walk tells it only once, so it waits here for the next loop. */
   #untold: Change[] = [];
 
   /** Use `store.watch()`. */
