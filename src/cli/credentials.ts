@@ -5,6 +5,7 @@
  * @module
  */
 import type { DraftyClientOptions } from "../client/mod.ts";
+import { TOKEN_START } from "../config/secrets.ts";
 import type { Arguments, Option } from "./arguments.ts";
 import { environmentVariable } from "./environment.ts";
 import { UsageError } from "./errors.ts";
@@ -34,9 +35,6 @@ export function hasToken({ values }: Pick<Arguments, "values">): boolean {
   return values.has("token-file") ||
     (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;
 }
-
-/** How every token begins. Programs that look for secrets where none should be can find this. */
-export const TOKEN_START = "drafty_";
 
 /** Refuses a token in the place of a name or a path: an error that repeated the word would print the secret. */
 export function requireNoToken(word: string, wanted: string): void {

@@ -6,6 +6,7 @@
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import type { ClientError, ClientErrorCode } from "../client/errors.ts";
 import type { ConfigErrorCode } from "../config/errors.ts";
+import { withoutTokens } from "../config/secrets.ts";
 import type { MachineErrorCode } from "../machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
 import type { CredentialsErrorCode, ListenErrorCode } from "../platform/deno/mod.ts";
@@ -220,7 +221,7 @@ function isOfRequest(error: DraftyError): error is ClientError {
 /** The text for standard error. */
 export function sentenceOf({ exitCode, message: whole, code, outcome }: ErrorEnd, isJson: boolean): string {
   // Errors repeat what was typed, and a token can be typed in the place of anything.
-  const message = whole.replaceAll(/drafty_(?=[\w-]*[A-Z])[\w-]{43,}/g, "(a token)");
+  const message = withoutTokens(whole);
   if (!isJson) return `drafty: ${message}\n`;
   return jsonLine({
     error: message,

@@ -11,10 +11,11 @@ import {
   DEFAULT_CONFIG_PATH,
   loadClusterConfig,
 } from "../config/mod.ts";
+import { TOKEN_START } from "../config/secrets.ts";
 import { readPrivateText, replacePrivateText } from "../platform/deno/mod.ts";
 import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { Arguments } from "./arguments.ts";
-import { requireNoToken, TOKEN_START } from "./credentials.ts";
+import { requireNoToken } from "./credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { jsonLine } from "./json.ts";

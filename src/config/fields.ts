@@ -5,6 +5,7 @@
  */
 import { closest, distance } from "fastest-levenshtein";
 import { ConfigError } from "./errors.ts";
+import { isSecret } from "./secrets.ts";
 import type { TomlLines } from "./toml_lines.ts";
 
 /** A table of the file: its values and their lines. */
@@ -159,13 +160,6 @@ function isTable(value: unknown): value is Record<string, unknown> {
 
 function isTableArray(value: unknown): value is Record<string, unknown>[] {
   return Array.isArray(value) && value.every(isTable);
-}
-
-/** A token, or a private key: in PEM, as the base64 in that, or as the base64 of that. */
-const SECRET = /^drafty_(?=.*[A-Z])[\w-]{43}$|-BEGIN .*PRIVATE KEY|^(M[CEHI]|LS0t)[\w+/=\s]{60,}$/;
-
-function isSecret(value: unknown): boolean {
-  return typeof value === "string" && SECRET.test(value);
 }
 
 /** A value in one line, much as the file has it. */

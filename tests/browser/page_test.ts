@@ -1,10 +1,21 @@
 /** Somebody looks at a real cluster, reads keys, and lets another node lead. */
 import { assertEquals } from "@std/assert";
-import { connect } from "../../src/client/mod.ts";
+import type { Page } from "playwright-core";
+import { connect, type DraftyStore } from "../../src/client/mod.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
 import { writeTokens } from "../gateways/token_files.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+
+/** The page's watch begins a moment after its box was ticked. So one put may be missed. */
+async function putUntilShown(page: Page, store: DraftyStore, key: string, value: string): Promise<void> {
+  const changed = page.getByRole("listitem").filter({ hasText: `${key} ${value}` });
+  await eventually("the page to show a change", PATIENCE_MS, async () => {
+    await store.put(key, value);
+    await page.waitForTimeout(200);
+    return await changed.count() > 0;
+  });
+}
 
 browserTest(
   "a click-through: who leads, what is stored, what changes, and another leader",
@@ -25,13 +36,7 @@ browserTest(
     await page.getByRole("row", { name: "colour green" }).waitFor();
     await page.getByLabel("Show changes as they happen").check();
     await page.getByText("Nothing has changed since.").waitFor();
-    // The watch begins a moment after the box was ticked.
-    const changed = page.getByRole("listitem").filter({ hasText: "colour red" });
-    await eventually("the page to show a change", PATIENCE_MS, async () => {
-      await store.put("colour", "red");
-      await page.waitForTimeout(200);
-      return await changed.count() > 0;
-    });
+    await putUntilShown(page, store, "colour", "red");
 
     await page.getByRole("button", { name: /Database shop/ }).click();
     await page.getByRole("row", { name: /users.*1.*ada/ }).waitFor();
@@ -73,12 +78,7 @@ browserTest(
       await page.getByRole("row", { name: "shop/colour green" }).waitFor();
       assertEquals(await page.getByText("bank/pin").count(), 0);
       await page.getByLabel("Show changes as they happen").check();
-      const changed = page.getByRole("listitem").filter({ hasText: "shop/colour red" });
-      await eventually("the page to show a change", PATIENCE_MS, async () => {
-        await store.put("shop/colour", "red");
-        await page.waitForTimeout(200);
-        return await changed.count() > 0;
-      });
+      await putUntilShown(page, store, "shop/colour", "red");
 
       // The answer to an action does not come.
       await page.evaluate('sessionStorage.setItem("drafty token", "for-all")');

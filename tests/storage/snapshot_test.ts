@@ -3,6 +3,7 @@ import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/ass
 import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import { BadSnapshotError, StorageFullError, StorageIoError } from "../../src/storage/errors.ts";
+import { FileSystemError } from "../../src/storage/file_system.ts";
 import { PageCheck } from "../../src/storage/page_check.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
 import { readPages, SnapshotDamage } from "../../src/storage/snapshot_reader.ts";
@@ -365,6 +366,19 @@ Deno.test("disk-full: a received snapshot for whose segment there is no room kee
     assertEquals(describeOpened(again), describe({ hardState, log: remember(12, 3).log }));
     assertEquals(again.storage.recovered.recall, "whole");
   }
+});
+
+Deno.test("SnapshotReader tells a failing disk as such", () => {
+  const disk = makeDisk();
+  const remembered = remember(4);
+  const { storage } = fill(disk, remembered);
+  takeSnapshot(storage, remembered, 3);
+  const read = () => {
+    throw new FileSystemError("io", "read", "the snapshot", "Input/output error");
+  };
+  disk.openRead = (path) => ({ path, sizeBytes: 1_000, read, close() {} });
+  assertThrows(() => storage.openSnapshot()?.read(0, 1000), StorageIoError, "Input/output error");
+  assertThrows(() => storage.append(persist(undefined, entry(5, 1))), StorageIoError);
 });
 
 Deno.test("SnapshotReader tells a file that was cut as damaged, and the log goes on", () => {

@@ -35,9 +35,10 @@ export async function answerRead(
 function inScope(range: RangeMessage, identity: Identity, space: string): RangeMessage {
   const { start, end, limit, reverse } = range;
   if (limit !== 1 || reverse || end.length !== 1 || end[0] !== AFTER_ALL_KEYS) return range;
+  const scopeEnd = endOfScope(identity, space, start);
+  if (scopeEnd === undefined || scopeEnd.length === 0) return range;
   // A list goes on right after a key, and that is no tuple. It must be refused, and not end where the scope does.
-  const scopeEnd = tupleIn(start) && endOfScope(identity, space, start);
-  return scopeEnd === undefined || scopeEnd.length === 0 ? range : { ...range, end: scopeEnd };
+  return tupleIn(start) === undefined ? range : { ...range, end: scopeEnd };
 }
 
 function rangeOf({ start, end, limit, reverse }: RangeMessage): Range {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KeyObject, X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import {
   type CertifiedName,
   DraftyError,
@@ -12,18 +12,11 @@ import {
   pemsIn,
   wordsOfName,
 } from "../../../packraft/mod.ts";
+import { unfitnessOf } from "./certificate_fitness.ts";
 import { readPrivateText } from "./private_files.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { createPrivateKey, X509Certificate: Certificate } = await import("node:crypto");
-
-const CURVES = ["prime256v1", "secp384r1", "secp521r1"];
-const LEAST_RSA_BITS = 2_048;
-/** Object identifiers in DER (RFC 5280, 4.2.1.12): of the list of a certificate's uses, and of the two that a node has. */
-const LIST_OF_USES = "0603551d25";
-const USES = { servers: "06082b06010505070301", clients: "06082b06010505070302" };
-/** The mark of a critical extension, after another identifier than those of uses, names and constraints. */
-const UNKNOWN_CRITICAL = /^(..)*?(?<!0603551d(0f|11|13|1e|1f|25))0101ff04/;
 
 /** The paths of the files. */
 export interface CredentialPaths {
@@ -89,35 +82,7 @@ function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): s
   if (Date.parse(own.validFrom) > nowMs) {
     return `the certificate begins on ${own.validFrom} only; is the clock of this machine right?`;
   }
-  const unfitness = unfitnessOf(own);
-  if (unfitness !== undefined) return `the certificate ${unfitness}`;
-  if (isUsable(own.publicKey)) return undefined;
-  return "the key of the certificate is of a kind that TLS cannot use here; give one of P-256, P-384, P-521, Ed25519, " +
-    `or RSA with at least ${LEAST_RSA_BITS} bits and without PSS`;
-}
-
-/**
- * Why other nodes would refuse the certificate. Open connections outlive a renewal, so such a one would seem to work,
- * and the cluster would fall apart weeks later.
- */
-function unfitnessOf(own: X509Certificate): string | undefined {
-  if (own.ca) return "is that of an authority; give one with CA:FALSE";
-  const { signatureAlgorithm = "" } = own as { signatureAlgorithm?: string }; // newer than Deno's types
-  if (/sha1/i.test(signatureAlgorithm)) return "is signed with SHA-1; give one with SHA-256";
-  // Deno does not tell the extensions. Four bytes are there by chance in one certificate of ten million.
-  const has = (identifier: string) => own.raw.includes(identifier, 0, "hex");
-  if (UNKNOWN_CRITICAL.test(own.raw.toString("hex"))) {
-    return "has a critical extension that Deno does not know; give one in which only names and uses are critical";
-  }
-  const [missing] = Object.entries(USES).find(([, use]) => has(LIST_OF_USES) && !has(use)) ?? [];
-  if (missing === undefined) return undefined;
-  return `is not for ${missing}, and a node is server and client; give one with extendedKeyUsage = serverAuth, clientAuth`;
-}
-
-/** Deno takes some other keys at first, and fails only when it opens the port for HTTPS. */
-function isUsable({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
-  if (type === "rsa") return (details?.modulusLength ?? 0) >= LEAST_RSA_BITS;
-  return type === "ed25519" || (type === "ec" && CURVES.includes(details?.namedCurve ?? ""));
+  return unfitnessOf(own);
 }
 
 /** @throws {CredentialsError} if there is none */
