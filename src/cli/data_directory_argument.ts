@@ -78,6 +78,11 @@ function refusalOf(error: FileSystemError, path: string): CommandError {
         "badDirectory",
         `data directory ${path} is not open to you (${error.message}): do this as the user that runs the node`,
       );
+    case "badPath":
+      return new CommandError(
+        "badDirectory",
+        `data directory ${path}: ${error.detail}: check the path and the links in it`,
+      );
     case "noSpace":
       return new CommandError("noSpace", `${error.message}: free some space, and try again`);
     case "io":

@@ -94,6 +94,7 @@ const DISK_HINTS: Readonly<Record<FileSystemErrorCode, string>> = {
   notFound: "something removed it while the node ran; restart the node",
   exists: "something else made it while the node ran; restart the node",
   denied: "give the user that runs the node read and write access",
+  badPath: "check the path and the links in it, then restart the node",
   noSpace: "free some space, then restart the node",
   locked: "stop the process that holds it",
   io: "check the disk, then restart the node",

@@ -228,8 +228,8 @@ export function directoryErrorOf(error: unknown, path: string): unknown {
       `data directory ${path} cannot be made, because a link above it leads to no directory: is its volume mounted?`,
     );
   }
-  return new DataDirectoryError(
-    path,
-    `data directory ${path}: ${error.message}: let the user that runs the node create, read and write it`,
-  );
+  const problem = error.code === "badPath"
+    ? `${error.detail}: check the path and the links in it`
+    : `${error.message}: let the user that runs the node create, read and write it`;
+  return new DataDirectoryError(path, `data directory ${path}: ${problem}`);
 }

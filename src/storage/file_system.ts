@@ -10,7 +10,15 @@
 import { DraftyError } from "../../packraft/drafty_error.ts";
 
 /** What went wrong, in the operating system's words where there are any. */
-export type FileSystemErrorCode = "notFound" | "exists" | "denied" | "noSpace" | "locked" | "io";
+export type FileSystemErrorCode =
+  | "notFound"
+  | "exists"
+  | "denied"
+  /** Nobody can use this path, whatever the rights and the disk: a loop of links, a name that is too long. */
+  | "badPath"
+  | "noSpace"
+  | "locked"
+  | "io";
 
 /** A file operation failed. After a failed `sync` nothing is known of what is on the disk: never retry it. */
 export class FileSystemError extends DraftyError {

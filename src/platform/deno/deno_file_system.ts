@@ -27,6 +27,8 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
   EROFS: "denied",
   ENOTDIR: "denied",
   EISDIR: "denied",
+  ELOOP: "badPath",
+  ENAMETOOLONG: "badPath",
   ENOSPC: "noSpace",
   EDQUOT: "noSpace",
   // There is no room for another open file. Like a full disk, this passes.
@@ -38,6 +40,8 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
  * size.
  */
 const FILE_TOO_LARGE = / \(os error 27\)/;
+/** Deno's advice to give all permissions would not help: a node gives up those that it does not need. */
+const SYSTEM_PATH = /^Requires all access/;
 
 export class DenoFileSystem implements FileSystem {
   readonly #garbage = new GarbageFiles();
@@ -317,6 +321,9 @@ function attempt<T>(operation: string, path: string, run: () => T): T {
     const { code, message } = error instanceof Error
       ? error as Error & { readonly code?: string }
       : { code: undefined, message: String(error) };
+    if (SYSTEM_PATH.test(message)) {
+      throw new FileSystemError("badPath", operation, path, "Deno keeps drafty out of /dev, /proc and /sys");
+    }
     const ourCode = isDenied(error)
       ? "denied"
       : FILE_TOO_LARGE.test(message)

@@ -329,6 +329,13 @@ test("a link above the directory is followed, unless it leads nowhere", (temp) =
   open(`${temp}/data/1`).storage.close();
 });
 
+test("a loop of links and a name that is too long are faults of the path, and not of the disk", (temp) => {
+  Deno.symlinkSync("loop", `${temp}/loop`);
+  for (const path of [`${temp}/loop/1`, `${temp}/${"n".repeat(300)}`]) {
+    assertThrows(() => open(path), DataDirectoryError, "check the path and the links in it");
+  }
+});
+
 test("two handles of one process cannot hold the lock at once", (temp) => {
   const lock = fileSystem.lock(temp);
   assertEquals(codeOf(() => fileSystem.lock(temp)), "locked");
