@@ -19,7 +19,7 @@ import {
   PacketReader,
 } from "../../packraft/mod.ts";
 import type { Attempt } from "./decisions.ts";
-import { PermissionError } from "./errors.ts";
+import { ClientError } from "./errors.ts";
 import { Greeting, HELLO_ID, type MeantCluster } from "./greeting.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
@@ -128,8 +128,7 @@ export class Connection implements StreamEvents {
     this.#greeting.appendTo(this.#unsent);
     this.#cancelConnecting = platform.connect(address.host, address.port, {
       opened: (stream) => this.#opened(stream),
-      failed: (error) =>
-        this.#fail(reasonOf(error), error instanceof PermissionError ? "forbidden" : "unreachable"),
+      failed: (error) => this.#fail(reasonOf(error), error instanceof ClientError ? error : undefined),
     });
   }
 
@@ -363,7 +362,8 @@ export class Connection implements StreamEvents {
     this.#firstPaged = Infinity;
   }
 
-  #fail(reason: string, unsent: "unreachable" | "forbidden" = "unreachable"): void {
+  /** @param error why no later connection can succeed either, if that is so */
+  #fail(reason: string, error?: ClientError): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (this.#stream === undefined) this.#cancelConnecting();
@@ -373,15 +373,12 @@ export class Connection implements StreamEvents {
     this.#reader.close();
     const waiting = this.#waiting.all();
     this.#waiting.clear();
-    for (const one of waiting) one.settle(this.#unansweredOf(one, reason, unsent));
+    for (const one of waiting) one.settle(this.#unansweredOf(one, reason, error));
   }
 
-  #unansweredOf(
-    waiting: Waiting,
-    reason: string,
-    unsent: "unreachable" | "forbidden" = "unreachable",
-  ): Outcome {
-    return { kind: waiting.number <= this.#sentUpTo ? "unanswered" : unsent, reason };
+  #unansweredOf(waiting: Waiting, reason: string, error?: ClientError): Outcome {
+    if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason };
+    return error === undefined ? { kind: "unreachable", reason } : { kind: "hopeless", reason, error };
   }
 }
 

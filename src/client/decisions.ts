@@ -18,7 +18,6 @@ import {
   NotNowError,
   OtherClusterError,
   OutcomeUnknownError,
-  PermissionError,
   RequestError,
   SessionLostError,
   UnauthenticatedError,
@@ -31,8 +30,8 @@ export type Attempt =
   | { readonly kind: "answered"; readonly response: ClientResponse }
   /** No connection was made, so the request was not sent. */
   | { readonly kind: "unreachable"; readonly reason: string }
-  /** No connection was made, and a retry cannot help: this program may not connect there. */
-  | { readonly kind: "forbidden"; readonly reason: string }
+  /** No connection was made, and a retry cannot help: this program may not connect there, or its options are wrong. */
+  | { readonly kind: "hopeless"; readonly reason: string; readonly error: ClientError }
   /** The request was sent. Then the connection broke, or no answer came in time. */
   | { readonly kind: "unanswered"; readonly reason: string };
 
@@ -97,8 +96,13 @@ export class RequestProgress {
     switch (attempt.kind) {
       case "unreachable":
         return this.#next(server);
-      case "forbidden":
-        return { kind: "fail", error: this.#failure(PermissionError, attempt.reason) };
+      case "hopeless":
+        return {
+          kind: "fail",
+          error: this.#mayHaveTakenEffect
+            ? this.#failure(OutcomeUnknownError, attempt.reason)
+            : attempt.error,
+        };
       case "unanswered":
         this.#mayHaveTakenEffect ||= this.#isWrite;
         return this.#next(server);

@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import { genuineCertificate } from "../../packraft/mod.ts";
-import { PermissionError } from "./errors.ts";
+import { PermissionError, RequestError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
 
 /** Error messages in Deno's words, so that people read the same in every runtime. */
@@ -71,6 +71,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
   const { connect } = await import("node:tls");
   const { X509Certificate } = await import("node:crypto");
   const { ca, cert, key } = check.options;
+  if (cert !== undefined && key !== undefined) await requirePair(cert, key);
   const socket = connect({
     host,
     port,
@@ -89,6 +90,19 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     },
   });
   return socket.setNoDelay(true);
+}
+
+/** Else each handshake would fail, and the error would send people to look at nodes that are well. */
+async function requirePair(cert: string, key: string): Promise<void> {
+  const { createPrivateKey, X509Certificate } = await import("node:crypto");
+  try {
+    if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return;
+  } catch {
+    // One of them is not what it should be: the two may have changed places.
+  }
+  throw new RequestError(
+    "the client's key (tls.key) does not belong to its certificate (tls.cert); give the two that were made together",
+  );
 }
 
 class SocketStream implements ByteStream {

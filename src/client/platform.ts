@@ -57,8 +57,8 @@ export interface ClientPlatform {
   /** Calls `run` once after `delayMs`. The returned function cancels that. */
   after(delayMs: number, run: () => void): () => void;
   /**
-   * Rejects with a `PermissionError` if the program may not connect there, because a retry cannot help then. With `tls`,
-   * the connection uses TLS, and the certificate of the server has to pass that check.
+   * Rejects with a `ClientError` only if a retry cannot help: a `PermissionError` if the program may not connect there.
+   * With `tls`, the connection uses TLS, and the certificate of the server has to pass that check.
    */
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
   /** Called after many requests. The platform can now load what is slow to load and makes each request cheaper. */

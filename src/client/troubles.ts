@@ -16,7 +16,7 @@ import {
 } from "./errors.ts";
 
 interface Trouble {
-  readonly kind: "unreachable" | "forbidden" | "unanswered" | "noLeader" | "noSpace" | "refused";
+  readonly kind: "unreachable" | "hopeless" | "unanswered" | "noLeader" | "noSpace" | "refused";
   readonly text: string;
   readonly atMs: number;
 }

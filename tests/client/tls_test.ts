@@ -5,6 +5,7 @@ import {
   connect,
   DraftyClient,
   type DraftyClientOptions,
+  RequestError,
   type TlsOptions,
   tlsPlatform,
   UnauthenticatedError,
@@ -172,6 +173,19 @@ testOnLoopback(
     assertMatch(await refusalOf("web", { authority: FOREIGN }), /its certificate is not from an authority/);
     assertMatch(await refusalOf("shop"), /its certificate is that of client "shop" of cluster "home"/);
     assertMatch(await refusalOf(undefined), /or none that it knows$/);
+  },
+);
+
+testOnLoopback(
+  "a client whose key is not that of its certificate is told so, not to look at the nodes",
+  async () => {
+    const owner = { cluster: CLUSTER, client: "web" };
+    const [own, other] = await Promise.all([certified(owner), certified(owner)]);
+    const servers = [{ host: HOST, port: 1 }];
+    for (const pair of [{ cert: own.cert, key: other.key }, { cert: own.key, key: own.cert }]) {
+      using client = new DraftyClient({ servers, tls: { ca: HOME.cert, ...pair } });
+      await assertRejects(() => client.put("k", "v"), RequestError, "does not belong to its certificate");
+    }
   },
 );
 
