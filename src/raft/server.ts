@@ -54,6 +54,7 @@ import {
 import {
   flushSnapshots,
   handleChunkStored,
+  handleChunkUnreadable,
   handleEntriesUnreadable,
   handleInstallSnapshotRequest,
   handleInstallSnapshotResponse,
@@ -156,6 +157,9 @@ export class RaftServer {
         break;
       case "entriesUnreadable":
         handleEntriesUnreadable(state, input.upTo);
+        break;
+      case "chunkUnreadable":
+        handleChunkUnreadable(state, input.to);
         break;
       case "chunkStored":
         handleChunkStored(state, input.from, input.lastIncludedIndex, input.nextOffset);

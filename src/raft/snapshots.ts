@@ -105,6 +105,15 @@ function maybeBeginTransfer(state: ServerState, to: NodeId, progress: Progress):
   state.outbox.tell({ kind: "sendsSnapshot", to, index: state.snapshot.index });
 }
 
+/**
+ * The transfer counts as stalled at once, so that a newer snapshot takes its place. Else the follower would wait for
+ * many election timeouts, and with it all writes that need it for a majority.
+ */
+export function handleChunkUnreadable(state: ServerState, to: NodeId): void {
+  const transfer = state.role.name === "leader" ? state.role.progress.get(to)?.transfer : undefined;
+  if (transfer !== undefined) transfer.progressMs = -Infinity;
+}
+
 /** Sends pieces again that were not answered in time. Called with each heartbeat. */
 export function resendChunks(state: ServerState, leader: Leader): void {
   const longestMs = LONGEST_WAIT_TIMEOUTS * state.options.electionTimeoutMs.max;

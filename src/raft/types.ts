@@ -176,6 +176,8 @@ export type Input =
   | { readonly kind: "snapshotTaken"; readonly index: number }
   /** Unloaded entries up to this one could not be read from the disk. Their message was not sent. */
   | { readonly kind: "entriesUnreadable"; readonly upTo: number }
+  /** The piece of a snapshot that was to go to `to` could not be read. */
+  | { readonly kind: "chunkUnreadable"; readonly to: NodeId }
   /** So far, this many bytes of the snapshot from `from` have arrived. */
   | {
     readonly kind: "chunkStored";

@@ -113,7 +113,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       isDiskFull: () => this.#batches.isFull,
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
-      snapshotWarnings: () => this.#receiving.warningsAt(store.lastApplied),
+      snapshotWarnings: () => [...this.#snapshots.warnings, ...this.#receiving.warningsAt(store.lastApplied)],
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
       answer: (asker, responses) => output.answer(asker, responses),
       subscribed: (asker, news) => {
@@ -302,7 +302,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** A leader without room is of little use. */
   #maybeLetAnotherLead(): void {
-    const attempt = this.#succession.attempt(this.#batches.isFull, this.#raft.isLeader, this.#nowMs);
+    const isFull = this.#batches.isFull || this.#snapshots.isStuck;
+    const attempt = this.#succession.attempt(isFull, this.#raft.isLeader, this.#nowMs);
     if (attempt === undefined) return;
     const successor = successorIn(this.#raft.view(), attempt, this.#options.raft.electionTimeoutMs.max);
     if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
@@ -396,6 +397,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     for (const chunk of ready.chunksToSend) {
       const message = this.#sending.messageFor(chunk);
       if (message !== undefined) this.#output.send(chunk.to, message);
+      else this.#raft.step({ kind: "chunkUnreadable", to: chunk.to });
     }
     if (!this.#sending.isIdle) this.#sending.keepFor(this.#raft.view().progress);
   }

@@ -28,6 +28,8 @@ export class SnapshotWork<Asker> {
   readonly #taking: SnapshotTaking;
   /** The askers of the snapshot that is under way. */
   #askers: Asker[] = [];
+  /** Why the last attempt failed; forgotten when new damage is found. */
+  #failure: string | undefined;
 
   constructor(options: SnapshotWorkOptions<Asker>) {
     this.#options = options;
@@ -42,9 +44,20 @@ export class SnapshotWork<Asker> {
     return this.#taking.isDamaged;
   }
 
+  /** Whether its snapshot is damaged and it cannot take another. Followers that need one then need another leader. */
+  get isStuck(): boolean {
+    return this.isDamaged && this.#failure !== undefined;
+  }
+
+  /** What people should know. Others see only a transfer that does not end. */
+  get warnings(): string[] {
+    return this.isStuck ? [`its snapshot is damaged, and it could not take another: ${this.#failure}`] : [];
+  }
+
   /** The file of a snapshot is damaged. The state is not, so another is taken, even of the same entries. */
   replace(damaged: SnapshotInfo, reason: string): void {
     this.#options.tell({ kind: "snapshotUnreadable", reason });
+    if (!this.isDamaged) this.#failure = undefined;
     this.#taking.damaged = damaged;
   }
 
@@ -52,7 +65,7 @@ export class SnapshotWork<Asker> {
   request(asker: Asker, nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied }, answer } = this.#options;
     if (lastApplied === 0) return answer(asker, nothingYet());
-    if (snapshot?.index === lastApplied) {
+    if (snapshot?.index === lastApplied && !this.isDamaged) {
       return answer(asker, this.#responseOf(snapshot));
     }
     this.#askers.push(asker);
@@ -130,6 +143,7 @@ export class SnapshotWork<Asker> {
   }
 
   #fail(reason: string): void {
+    this.#failure = reason;
     this.#options.tell({ kind: "snapshotFailed", reason });
     this.answerAll(snapshotFailed(reason));
   }

@@ -123,6 +123,39 @@ export const SNAPSHOT_SCENARIOS = [
     c.put("x", "with two of three");
   }),
 
+  scenario("rotten-snapshot-and-a-newer-one", {
+    nodes: 3,
+    says: "a leader that has replaced its damaged snapshot by a newer one sends that at once",
+    source: "drafty: a write waited for 20 election timeouts",
+    settings: { ...IN_PIECES, snapshotChunkBytes: 1_000 },
+  }, (c) => {
+    c.elect(1);
+    c.crash(3);
+    for (let i = 0; i < 8; i++) c.put(`k${i}`, "v".repeat(300));
+    c.snapshot(1);
+    c.put("after", "the snapshot");
+    c.directories.rot(1, "snapshot");
+    c.restart(3);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3), 4_000);
+  }),
+
+  scenario("rotten-snapshot-without-room", {
+    nodes: 3,
+    says: "a leader that has no room to replace its damaged snapshot lets another lead",
+    source: "drafty: a follower stayed behind for ever",
+    settings: { ...IN_PIECES, snapshotChunkBytes: 10_000 },
+  }, (c) => {
+    c.elect(1);
+    c.crash(3);
+    for (let i = 0; i < 40; i++) c.put(`k${i}`, "v".repeat(1_000));
+    c.snapshot(1);
+    c.directories.rot(1, "snapshot");
+    c.directories.limit(1, 70_000); // enough for the log, and not for the state twice
+    c.restart(3);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expect("under another leader", c.leader !== 1, c.leader);
+  }),
+
   scenario("two-snapshots", {
     nodes: 3,
     says:
