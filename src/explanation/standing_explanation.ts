@@ -62,10 +62,11 @@ function answersTo(
   ];
 }
 
-/** The nodes that answer here, but have not answered this node's request for votes for long. */
+/** The nodes that answer here, but have not answered this node's request for votes for long, though they may vote. */
 function unheardBy(view: ClusterView, report: NodeReport): number[] {
   if (!isLong(report.roleMs, report)) return [];
-  return report.votes.filter(({ id, answer }) => answer === "none" && view.reportOf(id) !== undefined)
+  const mayVote = (other: NodeReport | undefined) => other !== undefined && other.role !== "rejoining";
+  return report.votes.filter(({ id, answer }) => answer === "none" && mayVote(view.reportOf(id)))
     .map(({ id }) => id);
 }
 

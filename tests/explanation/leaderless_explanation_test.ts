@@ -33,6 +33,17 @@ explains("the leader was killed, and an election is under way", [
   WAITING,
 ]);
 
+explains("a voter that takes no part, without blaming the network", [
+  report(1, { leader: 0, role: "rejoining", roleReason: "its disk was damaged" }),
+  report(2, { ...ASKING, roleMs: 4_000, votes: [{ id: 1, ...UNANSWERED }, { id: 3, ...UNANSWERED }] }),
+], [
+  "Nobody leads: 2 of 3 voters have to vote, and only node 2 may.",
+  "Node 3 does not answer at 127.0.0.1:9003 (nothing listens there).",
+  "Node 2 asks who would vote for it in term 4, for 4.0 s; it needs 2 of 3 votes, and has its own; nodes 1 and 3 have not answered it.",
+  "Node 1 takes no part yet, since its disk was damaged; it needs an answer of every other voter, and node 3 does not answer here.",
+  WAITING,
+]);
+
 explains("candidates that are refused, and one that nobody hears", [
   report(1, {
     ...ASKING,
