@@ -147,15 +147,29 @@ Deno.test("a second loop over a watch goes on in the middle of a write, where th
   assertEquals(told, ["2,0", "2,1", "2,2", "3,0"]);
 });
 
-Deno.test("two loops over one watch miss nothing between them", async () => {
+Deno.test("two loops over one watch get each change once between them", async () => {
   const over = new AbortController();
   const watch = new ChangeWatch(
     new NewsWalk(nodesWith([0, 5, 5, 5], []), { ...WATCH, afterVersion: 1 }, over.signal),
   );
-  const told = new Set<string>();
+  const told: string[] = [];
   const work = async () => {
-    for await (const { key } of watch) if (told.add(key.join()).has("4,4")) over.abort();
+    for await (const { key } of watch) {
+      told.push(key.join());
+      if (key.join() === "4,4") over.abort();
+    }
   };
   await Promise.all([work(), work()]);
-  assertEquals(told.size, 15);
+  assertEquals([told.length, new Set(told).size], [15, 15]);
+});
+
+Deno.test("a loop that has rested does not tell again what another loop has got meanwhile", async () => {
+  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 1, 1, 1, 1], []), { ...WATCH, afterVersion: 1 }));
+  const resting = watch[Symbol.asyncIterator]();
+  assertEquals((await resting.next()).value?.key[0], 2);
+  for await (const { key } of watch) if (key[0] === 4) break;
+  const { resumeAfter } = watch;
+  assertEquals((await resting.next()).value?.key[0], 5);
+  assertEquals(watch.resumeAfter >= resumeAfter, true);
+  await resting.return();
 });

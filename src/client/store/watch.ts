@@ -150,6 +150,10 @@ export class ChangeWatch implements AsyncIterable<Change> {
   readonly #news: NewsWalk;
   /** The rest of the last part, in reverse order. The walk tells it only once, so it waits here for the next loop. */
   #untold: Change[] = [];
+  /** All loops share one walk. With two, each would tell the same changes. */
+  #walk: ReturnType<NewsWalk["walk"]> | undefined;
+  #fetching: Promise<void> | undefined;
+  #loopCount = 0;
 
   /** Use `store.watch()`. */
   constructor(news: NewsWalk) {
@@ -164,32 +168,46 @@ export class ChangeWatch implements AsyncIterable<Change> {
     return versionstampOf(this.#news.version);
   }
 
-  /** The changes in the order in which they happened. A second loop goes on after the last that the first one got. */
+  /**
+   * The changes in the order in which they happened. A second loop goes on after the last that the first one got. Loops
+   * that run at the same time share the changes: each goes to one of them.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void> {
-    const walk = this.#news.walk();
+    this.#loopCount++;
     try {
       while (!this.#news.isOver) {
         const change = this.#untold.pop();
-        if (change !== undefined) {
-          yield change;
-          continue;
-        }
-        const { done, value: part } = await walk.next();
-        if (done) return;
-        const version = versionstampOf(part.version);
-        const fresh = part.changes.map(({ kind, key, value, encoding }) => ({
-          kind,
-          key,
-          value,
-          encoding,
-          version,
-        }));
-        // Another loop over this watch may have left some here meanwhile.
-        this.#untold = [...fresh.reverse(), ...this.#untold];
+        if (change !== undefined) yield change;
+        else await (this.#fetching ??= this.#fetch().finally(() => this.#fetching = undefined));
       }
     } finally {
-      await walk.return();
+      if (--this.#loopCount === 0) await this.#endWalk();
     }
+  }
+
+  async #fetch(): Promise<void> {
+    try {
+      const { done, value: part } = await (this.#walk ??= this.#news.walk()).next();
+      if (done) return;
+      const version = versionstampOf(part.version);
+      this.#untold = part.changes.map(({ kind, key, value, encoding }) => ({
+        kind,
+        key,
+        value,
+        encoding,
+        version,
+      }))
+        .reverse();
+    } catch (error) {
+      this.#walk = undefined; // it has ended, and would tell the next loop nothing for ever
+      throw error;
+    }
+  }
+
+  async #endWalk(): Promise<void> {
+    const walk = this.#walk;
+    this.#walk = undefined;
+    await walk?.return();
   }
 }
 
