@@ -104,6 +104,8 @@ Deno.test("an object whose state does not show in its properties is refused, and
   const hidden = [
     Temporal.PlainDate.from("2020-01-01"),
     new Blob(["x"]),
+    Object.assign(new File(["x"], "name"), { path: "a property does not make up for the content" }),
+    Object.assign(Temporal.PlainDate.from("2020-01-01"), { note: "nor for the date" }),
     new DOMException("x"),
     Object(Symbol()),
   ];
