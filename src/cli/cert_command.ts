@@ -5,6 +5,7 @@
  */
 import { type CertifiedName, nameInCertificate } from "../../packraft/mod.ts";
 import { type ClusterConfig, loadClusterConfig } from "../config/mod.ts";
+import { withoutTokens } from "../config/secrets.ts";
 import type { Arguments } from "./arguments.ts";
 import { issue, isUsableKey, makeAuthority } from "./authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
@@ -223,7 +224,7 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
   ]);
   io.out(
     rows.length === 0
-      ? `${files.directory} has no certificates\n`
+      ? `${withoutTokens(files.directory)} has no certificates\n`
       : table(["file", "of", "cluster", "valid"], rows, io),
   );
   return EXIT_CODES.done;

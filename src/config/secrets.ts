@@ -11,8 +11,8 @@ export const TOKEN_START = "drafty_";
 
 /** 32 random bytes in base64 follow. They have a capital, which a long name of a directory or a cluster has not. */
 const TOKEN = `${TOKEN_START}(?=[\\w-]*[A-Z])[\\w-]{43}`;
-/** In PEM, as the base64 in that, or as the base64 of that. */
-const PRIVATE_KEY = /-BEGIN .*PRIVATE KEY|^(M[CEHI]|LS0t)[\w+/=\s]{60,}$/;
+/** In PEM, as the base64 in that, or as the base64 of that. Base64 has digits and no "_", unlike most long paths. */
+const PRIVATE_KEY = /-BEGIN .*PRIVATE KEY|^(?=\D*\d)(M[CEHI]|LS0t)[A-Za-z\d+/=\s]{60,}$/;
 
 /** Whether a value is a token or a private key. */
 export function isSecret(value: unknown): boolean {

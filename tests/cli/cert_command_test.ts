@@ -152,6 +152,8 @@ certTest("a node refuses files that are not its own, not a pair, or open to othe
 
 certTest("drafty cert show lists whose certificates there are, and until when", async (dir) => {
   assertStringIncludes((await run("cert", "show", "--dir", dir)).out, "has no certificates");
+  const token = `drafty_${"A".repeat(43)}`;
+  assertEquals((await run("cert", "show", "--dir", token)).out, "(a token) has no certificates\n");
   await run("cert", "init", "--dir", dir);
   await run("cert", "client", "web", "--dir", dir);
   const { out } = await run("cert", "show", "--dir", dir);
