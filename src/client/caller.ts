@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
-import { isFinal, isWrite, needsLeader, readModeOf } from "./answers.ts";
+import { isFinal, isWrite, needsLeader } from "./answers.ts";
 import { type CallLimits, limitsOf } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { RequestProgress } from "./decisions.ts";
@@ -16,6 +16,8 @@ import { isPage, type PageQueue } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
 import { type Call, type CallUser, Pursuit, type Shared } from "./pursuit.ts";
 import { PutGroup } from "./put_group.ts";
+import { ReadLine } from "./read_line.ts";
+import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { Troubles } from "./troubles.ts";
 
@@ -30,22 +32,22 @@ export interface CallerOptions extends ServersOptions {
 export class Caller {
   readonly #options: CallerOptions;
   readonly #shared: Shared;
-  readonly #firstServer: ServerAddress;
   /** The limits of the last call without options. Hundreds of calls begin in one turn and share them. */
   #limits: CallLimits = { deadlineMs: 0, timeoutMs: 0, signal: undefined };
   /** The puts of this turn that have not left yet. */
   #group: PutGroup<CallUser> | undefined;
 
   constructor(options: CallerOptions) {
-    const { platform, onRedirect, onRetry, servers: [first] } = options;
-    if (first === undefined) throw new RequestError("servers is empty; give at least one address");
+    const { platform, onRedirect, onRetry } = options;
+    if (options.servers.length === 0) throw new RequestError("servers is empty; give at least one address");
     this.#options = options;
-    this.#firstServer = first;
     const servers = new Servers(options);
     this.#shared = {
       platform,
       servers,
       search: new LeaderSearch(platform),
+      order: new ServerOrder(options.servers, servers, platform),
+      readLine: new ReadLine(platform),
       troubles: new Troubles(),
       onRedirect,
       onRetry,
@@ -86,7 +88,7 @@ export class Caller {
       },
       failed: (error) => pages.end({ error }),
     };
-    this.#pursuit({ request, limits, user, pages }).begin(server ?? this.#serverToBeginWith(request));
+    this.#pursue({ request, limits, user, pages }, server);
   }
 
   /** Throws if the caller has given up on a call, or has closed the client. */
@@ -104,6 +106,7 @@ export class Caller {
   close(): void {
     this.#shared.servers.close();
     this.#shared.search.stop();
+    this.#shared.readLine.open();
   }
 
   // ------------------------------------------------------------------------------------------- within
@@ -112,7 +115,7 @@ export class Caller {
     const ended = (server: ServerAddress, outcome: Outcome) =>
       this.#goOn(request, limits, user, server, outcome);
     if (this.#askLeader(request, limits, ended)) return;
-    this.#pursuit({ request, limits, user }).begin(this.#serverToBeginWith(request));
+    this.#pursue({ request, limits, user });
   }
 
   readonly #sendGroup = (): void => {
@@ -156,25 +159,27 @@ export class Caller {
     server: ServerAddress,
     outcome: Outcome,
   ): void {
-    if (isFinal(request, outcome)) user.answered(outcome.responses);
-    else this.#pursuit({ request, limits, user }).goOn(server, outcome);
+    if (isFinal(request, outcome)) return user.answered(outcome.responses);
+    const servers = this.#shared.order.serversFor(request, server);
+    this.#pursuit({ request, limits, user }, servers).goOn(server, outcome);
   }
 
-  #pursuit(call: Call): Pursuit {
-    const { servers, platform, Progress = RequestProgress } = this.#options;
+  /** Begins a pursuit: at `chosen`, else at the leader if the request is for it, else at the first server in the order. */
+  #pursue(call: Call, chosen?: ServerAddress): void {
+    const { search, order } = this.#shared;
+    // Any node has news, but the client already has a connection to the leader.
+    const prefersLeader = needsLeader(call.request) || call.request.type === "SubscribeRequest";
+    const first = chosen ?? (prefersLeader ? search.leader : undefined);
+    const servers = order.serversFor(call.request, first);
+    this.#pursuit(call, servers).begin(first ?? servers[0] as ServerAddress);
+  }
+
+  #pursuit(call: Call, servers: readonly ServerAddress[]): Pursuit {
+    const { platform, Progress = RequestProgress } = this.#options;
     return new Pursuit(
       this.#shared,
       call,
       new Progress(isWrite(call.request), servers, () => platform.random()),
     );
-  }
-
-  /** The first server to ask. Reads that any node can serve are spread over all nodes. */
-  #serverToBeginWith(request: ClientRequest): ServerAddress {
-    // Any node has news, and the client already has a connection to this one.
-    if (request.type === "SubscribeRequest") return this.#shared.search.leader ?? this.#firstServer;
-    if (readModeOf(request) !== "any") return this.#firstServer;
-    const { servers, platform } = this.#options;
-    return servers[Math.floor(platform.random() * servers.length)] ?? this.#firstServer;
   }
 }

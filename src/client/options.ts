@@ -23,7 +23,7 @@ export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** The options of a client. */
 export interface DraftyClientOptions {
-  /** The client addresses of some or all nodes. The client tries them in this order. */
+  /** The client addresses of some or all nodes. The client tries them in this order, but silent ones last. */
   readonly servers: readonly ServerAddress[];
   /**
    * The name and the uid of the cluster that the client may talk to; `status()` returns both. The client sends no

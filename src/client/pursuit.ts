@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import { attemptOf, isFinal, needsLeader } from "./answers.ts";
+import { attemptOf, isFinal, needsLeader, readModeOf } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, doesNotLead, type RequestProgress } from "./decisions.ts";
@@ -14,6 +14,8 @@ import type { EventPlatform } from "./event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "./page_queue.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
+import type { ReadLine } from "./read_line.ts";
+import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
 import type { Troubles } from "./troubles.ts";
 
@@ -35,6 +37,8 @@ export interface Shared {
   readonly platform: EventPlatform;
   readonly servers: Servers;
   readonly search: LeaderSearch;
+  readonly order: ServerOrder;
+  readonly readLine: ReadLine;
   readonly troubles: Troubles;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
   /** Called after each attempt that another one follows, if there is time. */
@@ -54,12 +58,15 @@ export class Pursuit {
   readonly #call: Call;
   readonly #progress: RequestProgress;
   readonly #isForLeader: boolean;
+  /** Whether it is a read that any node serves, as long as there is a leader. */
+  readonly #isForAny: boolean;
 
   constructor(shared: Shared, call: Call, progress: RequestProgress) {
     this.#shared = shared;
     this.#call = call;
     this.#progress = progress;
     this.#isForLeader = needsLeader(call.request);
+    this.#isForAny = readModeOf(call.request) === "any";
   }
 
   /** Makes the first attempt. If other requests already look for the leader, it waits for what they find. */
@@ -146,12 +153,13 @@ export class Pursuit {
 
   /** Waits before the next attempt; until the deadline, if the attempt would begin too late. */
   #pause(pauseMs: number, next: ServerAddress): void {
-    const { search } = this.#shared;
+    const { search, readLine } = this.#shared;
     const leftMs = this.#leftMs();
     const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
-    if (this.#isForLeader) search.pause(this.#progress, ms, leftMs, attempt);
-    else search.sleep(ms, attempt);
+    if (this.#isForLeader) return search.pause(this.#progress, ms, leftMs, attempt);
+    const lineUp = () => this.#step(() => readLine.wait(this.#leftMs(), this.#call.limits.signal, attempt));
+    search.sleep(ms, this.#isForAny ? lineUp : attempt);
   }
 
   #leaderOr(server: ServerAddress): ServerAddress {
@@ -187,7 +195,9 @@ export class Pursuit {
   }
 
   #learn(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
-    const { search, troubles } = this.#shared;
+    const { search, troubles, order, readLine } = this.#shared;
+    order.note(server, attempt.kind === "answered");
+    if (this.#isForAny && !doesNotLead(attempt)) readLine.open();
     if (isFromLeader) {
       search.found(server);
       troubles.clear();

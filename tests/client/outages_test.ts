@@ -1,0 +1,236 @@
+/**
+ * Whom a client asks, and how often, while a part of the cluster is out. All of it on virtual time.
+ */
+import { assert, assertEquals } from "@std/assert";
+import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
+import { Caller } from "../../src/client/caller.ts";
+import type { ClientError } from "../../src/client/errors.ts";
+import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/event_platform.ts";
+import type { CallOptions } from "../../src/client/options.ts";
+import { PageQueue } from "../../src/client/page_queue.ts";
+import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
+import { Random } from "../../src/platform/virtual/random.ts";
+import { packetsIn } from "../../src/sim/questions.ts";
+import { errorResponse } from "./fake_server.ts";
+
+const KEY = new Uint8Array([1]);
+const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
+const GET_ANY = { ...GET, mode: "any" } as const;
+const GET_STALE = { ...GET, mode: "stale" } as const;
+const SEEN = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
+
+/** Three nodes at the ports 1 to 3, and a client of them. An answer takes 1 ms. */
+class FakeCluster implements EventPlatform {
+  readonly #queue = new EventQueue();
+  readonly random = new Random(1, "outages").next;
+  readonly timers = new Set<object>();
+  readonly caller: Caller;
+  readonly asked: { node: number; type: ClientRequest["type"] }[] = [];
+  frozen: readonly number[] = [];
+  /** 0 for none. */
+  leader = 3;
+
+  constructor({ isOneShot = false } = {}) {
+    this.caller = new Caller({
+      servers: [1, 2, 3].map((port) => ({ host: "a", port })),
+      timeoutMs: 5_000,
+      attemptTimeoutMs: 1_000,
+      isOneShot,
+      cluster: { id: "", uid: "" },
+      onRedirect: undefined,
+      platform: this,
+    });
+  }
+
+  now = () => this.#queue.nowMs;
+  soon = (run: () => void) => this.#queue.after(0, run);
+  randomBytes = (count: number) => new Uint8Array(count);
+
+  after(delayMs: number, run: () => void): () => void {
+    const timer = {};
+    this.timers.add(timer);
+    this.#queue.after(delayMs, () => this.timers.delete(timer) && run());
+    return () => this.timers.delete(timer);
+  }
+
+  connect(_host: string, node: number, { opened }: Connecting): () => void {
+    let events: StreamEvents | undefined;
+    let buffer: Uint8Array;
+    const write = (bytes: Uint8Array) => {
+      this.soon(() => events?.taken(0));
+      for (const packet of packetsIn(bytes)) {
+        if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
+        this.asked.push({ node, type: packet.message.type });
+        if (this.frozen.includes(node)) continue;
+        const message = this.#responseOf(node, packet.message);
+        const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
+        this.#queue.after(1, () => {
+          buffer.set(frame);
+          events?.came(frame.length);
+        });
+      }
+    };
+    const close = () => events = undefined;
+    return this.after(
+      0,
+      () => opened({ begin: (to) => events = to, read: (into) => buffer = into, write, close }),
+    );
+  }
+
+  #responseOf(node: number, request: ClientRequest): ClientResponse {
+    const { leader } = this;
+    if (!("mode" in request)) return errorResponse("forbidden");
+    if (request.mode !== "stale" && leader === 0) return errorResponse("noLeader");
+    if (request.mode === "leader" && node !== leader) {
+      return { type: "RedirectResponse", leader, host: "a", clientPort: leader };
+    }
+    return request.type === "GetRequest"
+      ? { type: "GetResponse", found: true, value: KEY, ...SEEN }
+      : { type: "DataResponse", pairs: [], more: false, ...SEEN };
+  }
+
+  pass(forMs: number): void {
+    const untilMs = this.now() + forMs;
+    while (this.#queue.runNext(untilMs));
+  }
+
+  /** Begins `count` calls. The list fills with how they end: "done", or the code of the error. */
+  begin(count: number, request: ClientRequest, options?: CallOptions): string[] {
+    const ends: string[] = [];
+    for (let i = 0; i < count; i++) {
+      this.caller.call(request, this.caller.limits(options), {
+        answered: () => ends.push("done"),
+        failed: (error) => ends.push((error as ClientError).code),
+      });
+    }
+    return ends;
+  }
+
+  /** Makes `count` calls, one after the other. */
+  call(count: number, request: ClientRequest, options?: CallOptions): string[] {
+    return Array.from({ length: count }).flatMap(() => {
+      const ends = this.begin(1, request, options);
+      for (let ms = 0; ends.length === 0 && ms < 10_000; ms++) this.pass(1);
+      return ends;
+    });
+  }
+
+  /** The nodes that got requests of this type since the last look. */
+  takeAsked(type: ClientRequest["type"] = "GetRequest"): number[] {
+    return this.asked.splice(0).filter((one) => one.type === type).map(({ node }) => node);
+  }
+}
+
+Deno.test("calls with time for one attempt get past frozen servers", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1, 2];
+  assertEquals(cluster.call(4, GET, { timeoutMs: 500 }), ["noAnswer", "noAnswer", "done", "done"]);
+});
+
+Deno.test("when all servers were silent, calls take them in turns", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1, 2, 3];
+  cluster.call(6, GET, { timeoutMs: 500 });
+  assertEquals(cluster.takeAsked(), [1, 2, 3, 1, 2, 3]);
+});
+
+Deno.test("a long answer and a one-shot request are asked of the leader that is known", () => {
+  const cluster = new FakeCluster({ isOneShot: true });
+  cluster.call(3, GET);
+  assertEquals(cluster.takeAsked(), [1, 3, 3, 3]);
+  cluster.caller.stream({ type: "DataRequest", mode: "leader" }, cluster.caller.limits(), new PageQueue());
+  cluster.pass(10);
+  assertEquals(cluster.takeAsked("DataRequest"), [3]);
+});
+
+Deno.test("after the leader has failed, a server that was silent is asked last", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1];
+  cluster.call(1, GET);
+  assertEquals(cluster.takeAsked(), [1, 2, 3]);
+  cluster.frozen = [1, 3];
+  cluster.leader = 2;
+  cluster.call(1, GET);
+  assertEquals(cluster.takeAsked(), [3, 2]);
+});
+
+for (const read of [GET_ANY, GET_STALE]) {
+  Deno.test(`only one read in mode "${read.mode}" waits for a frozen server, and reads return to it`, () => {
+    const cluster = new FakeCluster();
+    cluster.frozen = [1];
+    assertEquals(cluster.call(5_000, read), new Array(5_000).fill("done"));
+    const pingCount = cluster.asked.filter(({ type }) => type === "PingRequest").length;
+    assert(pingCount <= cluster.now() / 1_000, `${pingCount} pings in ${cluster.now()} ms`);
+    assertEquals(cluster.takeAsked().filter((node) => node === 1).length, 1);
+    cluster.frozen = [];
+    cluster.call(2_100, read);
+    assertEquals(new Set(cluster.takeAsked().slice(-50)), new Set(read === GET_ANY ? [1, 2, 3] : [1]));
+  });
+}
+
+Deno.test("a request about a node itself goes to the first server, also if that was silent", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1];
+  cluster.call(1, GET);
+  cluster.frozen = [];
+  cluster.call(1, { type: "SnapshotRequest" });
+  assertEquals(cluster.takeAsked("SnapshotRequest"), [1]);
+});
+
+Deno.test("reads that wait for a leader ask one at a time, and all go on when there is one", () => {
+  const cluster = new FakeCluster();
+  cluster.leader = 0;
+  const ends = cluster.begin(500, GET_ANY);
+  cluster.pass(100);
+  cluster.takeAsked();
+  cluster.pass(2_000);
+  const { length } = cluster.takeAsked();
+  assert(length <= 303, `${length} requests in 2 s`);
+  cluster.leader = 2;
+  cluster.pass(50);
+  assertEquals(ends, new Array(500).fill("done"));
+});
+
+Deno.test("reads that wait for a leader end at their deadline, and say why", () => {
+  const cluster = new FakeCluster();
+  cluster.leader = 0;
+  const ends = cluster.begin(500, GET_ANY, { timeoutMs: 300 });
+  cluster.pass(299);
+  assertEquals(ends, []);
+  cluster.pass(2);
+  assertEquals(ends, new Array(500).fill("noLeader"));
+});
+
+Deno.test("a read does not wait behind reads that were aborted", () => {
+  const cluster = new FakeCluster();
+  cluster.leader = 0;
+  const others = new AbortController();
+  cluster.begin(500, GET_ANY, { signal: others.signal });
+  cluster.pass(100);
+  const ends = cluster.begin(1, GET_ANY);
+  cluster.pass(100);
+  others.abort();
+  cluster.leader = 2;
+  cluster.pass(50);
+  assertEquals(ends, ["done"]);
+});
+
+Deno.test("closing ends the reads that wait for a leader, and leaves no timer", () => {
+  const cluster = new FakeCluster();
+  cluster.leader = 0;
+  const ends = cluster.begin(500, GET_ANY);
+  cluster.pass(100);
+  cluster.caller.close();
+  cluster.pass(0);
+  assertEquals([ends.length, cluster.timers.size], [500, 0]);
+});
+
+Deno.test("a closed client does not look for a server that was silent", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1];
+  cluster.call(1, GET_STALE);
+  cluster.pass(2_000);
+  cluster.caller.close();
+  cluster.call(1, GET_STALE);
+  assertEquals(cluster.takeAsked("PingRequest"), []);
+});
