@@ -50,11 +50,6 @@ export function needsLeader(request: ClientRequest): boolean {
   return mode === undefined ? !ANY_NODE.has(request.type) : mode === "leader";
 }
 
-/** Whether a request concerns the node that gets it, so that it matters which one does. */
-export function isAboutOneNode({ type }: ClientRequest): boolean {
-  return ANY_NODE.has(type) && type !== "SubscribeRequest";
-}
-
 /** How current a read has to be. Undefined for requests that do not read the state. */
 export function readModeOf(request: ClientRequest): ReadMode | undefined {
   switch (request.type) {

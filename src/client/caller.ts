@@ -17,6 +17,7 @@ import type { ServerAddress } from "./platform.ts";
 import { type Call, type CallUser, Pursuit, type Shared } from "./pursuit.ts";
 import { PutGroup } from "./put_group.ts";
 import { ReadLine } from "./read_line.ts";
+import { RollCall } from "./roll_call.ts";
 import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { Troubles } from "./troubles.ts";
@@ -32,6 +33,7 @@ export interface CallerOptions extends ServersOptions {
 export class Caller {
   readonly #options: CallerOptions;
   readonly #shared: Shared;
+  readonly #rollCall: RollCall;
   /** The limits of the last call without options. Hundreds of calls begin in one turn and share them. */
   #limits: CallLimits = { deadlineMs: 0, timeoutMs: 0, signal: undefined };
   /** The puts of this turn that have not left yet. */
@@ -52,6 +54,7 @@ export class Caller {
       onRedirect,
       onRetry,
     };
+    this.#rollCall = new RollCall(options.servers, this.#shared.order, platform);
   }
 
   /** The limits of a call that begins now. */
@@ -170,7 +173,21 @@ export class Caller {
     // Any node has news, but the client already has a connection to the leader.
     const prefersLeader = needsLeader(call.request) || call.request.type === "SubscribeRequest";
     const first = chosen ?? (prefersLeader ? search.leader : undefined);
-    const servers = order.serversFor(call.request, first);
+    if (first !== undefined || !order.isGuess || !this.#isHasty(call.limits)) {
+      return this.#beginAt(first, call);
+    }
+    const leftMs = Math.max(0, call.limits.deadlineMs - this.#shared.servers.turnMs);
+    this.#rollCall.find(leftMs / 2, (found) => this.#beginAt(found, call));
+  }
+
+  /** Whether a silent minority of the servers could leave a call less time than one attempt may take. */
+  #isHasty({ timeoutMs }: CallLimits): boolean {
+    const { servers: { length }, attemptTimeoutMs } = this.#options;
+    return length > 1 && timeoutMs < attemptTimeoutMs * (Math.floor(length / 2) + 1);
+  }
+
+  #beginAt(first: ServerAddress | undefined, call: Call): void {
+    const servers = this.#shared.order.serversFor(call.request, first);
     this.#pursuit(call, servers).begin(first ?? servers[0] as ServerAddress);
   }
 

@@ -58,6 +58,9 @@ export type Outcome =
   | { readonly kind: "answered"; readonly responses: readonly ClientResponse[] }
   | Exclude<Attempt, { kind: "answered" }>;
 
+/** What later attempts should know of a failure: that the time ran out, or why no connection can succeed. */
+type Cause = "silence" | ClientError;
+
 interface Waiting {
   /** The position in the order of requests on this connection, from 1. */
   readonly number: number;
@@ -325,7 +328,7 @@ export class Connection implements StreamEvents {
 
   #sweep(nowMs: number): void {
     if (this.#stream === undefined && nowMs - this.#startMs >= this.#stallMs) {
-      return this.#fail(`no connection in ${this.#stallMs} ms`);
+      return this.#fail(`no connection in ${this.#stallMs} ms`, "silence");
     }
     this.#spareThoseInLine();
     // No request can have waited too long for a word before its own time is up.
@@ -336,7 +339,7 @@ export class Connection implements StreamEvents {
       // again. But a request with a longer limit may use it.
       const patienceMs = Math.max(this.#stallMs, waiting.limitMs);
       const stalledMs = Math.max(this.#heardMs, waiting.sinceMs) + patienceMs;
-      if (nowMs >= stalledMs) return this.#fail(`no answer in ${Math.round(patienceMs)} ms`);
+      if (nowMs >= stalledMs) return this.#fail(`no answer in ${Math.round(patienceMs)} ms`, "silence");
       // A connection opens a moment after its first request. That request waits for this moment too: if it ended alone,
       // the connection would stay, and the next request would wait for the frozen node as long again.
       if (waiting.expiresMs <= nowMs && stalledMs > waiting.expiresMs + MIN_SWEEP_MS) expired.push(waiting);
@@ -344,7 +347,9 @@ export class Connection implements StreamEvents {
     withdraw(expired.filter(({ number }) => number > this.#sentUpTo), this.#unsent);
     for (const waiting of expired) this.#waiting.delete(waiting);
     for (const waiting of expired) {
-      waiting.settle(this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`));
+      waiting.settle(
+        this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`, "silence"),
+      );
     }
   }
 
@@ -362,8 +367,7 @@ export class Connection implements StreamEvents {
     this.#firstPaged = Infinity;
   }
 
-  /** @param error why no later connection can succeed either, if that is so */
-  #fail(reason: string, error?: ClientError): void {
+  #fail(reason: string, cause?: Cause): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (this.#stream === undefined) this.#cancelConnecting();
@@ -373,12 +377,14 @@ export class Connection implements StreamEvents {
     this.#reader.close();
     const waiting = this.#waiting.all();
     this.#waiting.clear();
-    for (const one of waiting) one.settle(this.#unansweredOf(one, reason, error));
+    for (const one of waiting) one.settle(this.#unansweredOf(one, reason, cause));
   }
 
-  #unansweredOf(waiting: Waiting, reason: string, error?: ClientError): Outcome {
-    if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason };
-    return error === undefined ? { kind: "unreachable", reason } : { kind: "hopeless", reason, error };
+  #unansweredOf(waiting: Waiting, reason: string, cause?: Cause): Outcome {
+    const isSilence = cause === "silence";
+    if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason, isSilence };
+    if (cause instanceof ClientError) return { kind: "hopeless", reason, error: cause };
+    return { kind: "unreachable", reason, isSilence };
   }
 }
 

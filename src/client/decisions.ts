@@ -29,11 +29,11 @@ export type Attempt =
   /** `response` is the last response of the answer. */
   | { readonly kind: "answered"; readonly response: ClientResponse }
   /** No connection was made, so the request was not sent. */
-  | { readonly kind: "unreachable"; readonly reason: string }
+  | { readonly kind: "unreachable"; readonly reason: string; readonly isSilence?: boolean }
   /** No connection was made, and a retry cannot help: this program may not connect there, or its options are wrong. */
   | { readonly kind: "hopeless"; readonly reason: string; readonly error: ClientError }
   /** The request was sent. Then the connection broke, or no answer came in time. */
-  | { readonly kind: "unanswered"; readonly reason: string };
+  | { readonly kind: "unanswered"; readonly reason: string; readonly isSilence?: boolean };
 
 /** What to do next. */
 export type Decision =
@@ -43,6 +43,11 @@ export type Decision =
   | { readonly kind: "try"; readonly server: ServerAddress; readonly leader?: number }
   /** Wait, then try the leader if it has become known, else this server. */
   | { readonly kind: "pause"; readonly pauseMs: number; readonly server: ServerAddress };
+
+/** Whether an attempt has used up its time, and was neither answered nor refused. */
+export function isSilence(attempt: Pick<Attempt, "kind"> & { readonly isSilence?: boolean }): boolean {
+  return attempt.isSilence === true;
+}
 
 /** Whether an attempt shows that the server does not lead, at least not now. */
 export function doesNotLead(attempt: Attempt): boolean {

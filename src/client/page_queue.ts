@@ -29,6 +29,8 @@ export class PageQueue {
   #wake: (() => void) | undefined;
   /** Called when the reader wants no more pages. */
   cancel: (() => void) | undefined;
+  /** Called with the first page. */
+  onBegun: ((page: Page) => void) | undefined;
 
   /** @param maxPages the answer is given up when more pages than this wait */
   constructor(maxPages = Infinity) {
@@ -41,6 +43,7 @@ export class PageQueue {
   }
 
   push(page: Page): void {
+    if (!this.#isBegun) this.onBegun?.(page);
     this.#isBegun = true;
     if (this.#end !== undefined) return;
     if (this.#pages.length >= this.#maxPages) {

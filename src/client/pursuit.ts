@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { attemptOf, isFinal, needsLeader, readModeOf } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
-import { type Attempt, doesNotLead, type RequestProgress } from "./decisions.ts";
+import { type Attempt, doesNotLead, isSilence, type RequestProgress } from "./decisions.ts";
 import { clientClosed, NoAnswerError, OutcomeUnknownError, RequestError } from "./errors.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
@@ -114,15 +114,21 @@ export class Pursuit {
     const { platform, servers } = this.#shared;
     // In a later step: the connection that tells the outcome is in the middle of its own work.
     const ended = (outcome: Outcome) => platform.soon(() => this.goOn(server, outcome));
-    servers.attempt(server, this.#call.request, this.#leftMs(), ended, this.#call.pages);
+    const { request, pages } = this.#call;
+    // Other calls must not wait for the last page: it may take long, or the reader may never want it.
+    if (pages !== undefined) {
+      pages.onBegun = (response) => this.#learn(server, { kind: "answered", response }, this.#isForLeader);
+    }
+    servers.attempt(server, request, this.#leftMs(), ended, pages);
   }
 
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, user } = this.#call;
+    const attempt = attemptOf(request, outcome);
     if (pages?.isBegun === true && !isFinal(request, outcome)) {
+      if (isSilence(attempt)) this.#learn(server, attempt, false); // or a watch would begin there again
       throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, outcome);
     }
-    const attempt = attemptOf(request, outcome);
     const decision = this.#progress.after(server, attempt);
     this.#noteTrouble(server, attempt);
     this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
@@ -136,7 +142,7 @@ export class Pursuit {
         if (decision.leader === undefined) return this.#attempt(decision.server);
         return this.#redirect(server, decision.leader, decision.server);
       case "pause":
-        return this.#pause(decision.pauseMs, decision.server);
+        return this.#pause(decision.pauseMs, decision.server, attempt);
     }
   }
 
@@ -152,14 +158,14 @@ export class Pursuit {
   }
 
   /** Waits before the next attempt; until the deadline, if the attempt would begin too late. */
-  #pause(pauseMs: number, next: ServerAddress): void {
+  #pause(pauseMs: number, next: ServerAddress, last: Attempt): void {
     const { search, readLine } = this.#shared;
     const leftMs = this.#leftMs();
     const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
     if (this.#isForLeader) return search.pause(this.#progress, ms, leftMs, attempt);
     const lineUp = () => this.#step(() => readLine.wait(this.#leftMs(), this.#call.limits.signal, attempt));
-    search.sleep(ms, this.#isForAny ? lineUp : attempt);
+    search.sleep(ms, this.#isForAny && doesNotLead(last) ? lineUp : attempt);
   }
 
   #leaderOr(server: ServerAddress): ServerAddress {
@@ -196,10 +202,11 @@ export class Pursuit {
 
   #learn(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
     const { search, troubles, order, readLine } = this.#shared;
-    order.note(server, attempt.kind === "answered");
+    order.note(server, attempt);
     if (this.#isForAny && !doesNotLead(attempt)) readLine.open();
     if (isFromLeader) {
       search.found(server);
+      search.ended(this.#progress);
       troubles.clear();
     } else if (doesNotLead(attempt)) {
       search.lost(server);

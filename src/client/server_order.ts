@@ -1,18 +1,21 @@
 /**
- * The order in which a call asks the servers. One that has not answered comes last, until it answers again.
+ * The order in which a call asks the servers. One that was silent comes last, until it is heard again.
  *
  * A machine without power refuses no connection, so an attempt there takes all its time. If each call began there again,
- * each would take a second, and calls with less time would never reach the nodes that run.
+ * each would take a second, and calls with less time would never reach the nodes that run. A refused connection costs
+ * next to nothing, and changes no order.
  *
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
-import { isAboutOneNode, needsLeader, readModeOf } from "./answers.ts";
+import { needsLeader, readModeOf } from "./answers.ts";
+import type { Outcome } from "./connection.ts";
+import { type Attempt, isSilence } from "./decisions.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
 import type { Servers } from "./servers.ts";
 
-/** How long after its last failure a server is asked whether it is back. */
+/** How long after its last silence a server is asked whether it is back. */
 const PING_AFTER_MS = 1_000;
 
 interface Absence {
@@ -25,15 +28,21 @@ export class ServerOrder {
   readonly #listed: readonly ServerAddress[];
   readonly #servers: Servers;
   readonly #platform: Pick<EventPlatform, "now" | "random">;
-  /** By name. The server that failed a call last is the last. */
+  /** The silent servers by name. The one that failed last is the last. */
   readonly #absences = new Map<string, Absence>();
   /** The other listed servers. */
   #present: readonly ServerAddress[];
+  #hasHeard = false;
 
   constructor(listed: readonly ServerAddress[], servers: Servers, platform: EventPlatform) {
     this.#listed = this.#present = listed;
     this.#servers = servers;
     this.#platform = platform;
+  }
+
+  /** Whether nothing speaks for the first server: none has answered yet, or all were silent. */
+  get isGuess(): boolean {
+    return !this.#hasHeard || this.#present.length === 0;
   }
 
   /**
@@ -42,7 +51,6 @@ export class ServerOrder {
    * @param first where the call begins, if that is settled
    */
   serversFor(request: ClientRequest, first: ServerAddress | undefined): readonly ServerAddress[] {
-    if (isAboutOneNode(request)) return this.#listed;
     const start = this.#startOf(request, first);
     const order = this.#present.slice(start).concat(this.#present.slice(0, start));
     for (const absence of this.#absences.values()) {
@@ -53,16 +61,32 @@ export class ServerOrder {
     return order;
   }
 
-  /** Notes how an attempt has ended. A refusal is an answer too. */
-  note(server: ServerAddress, hasAnswered: boolean): void {
-    if (hasAnswered && this.#absences.size === 0) return;
+  /** Notes how an attempt has ended. */
+  note(server: ServerAddress, attempt: Attempt | Outcome): void {
+    if (isSilence(attempt)) return this.noteSilence(server);
+    this.#hasHeard ||= attempt.kind === "answered";
+    if (this.#absences.size > 0 && this.#absences.delete(nameOf(server))) this.#findPresent();
+  }
+
+  noteSilence(server: ServerAddress): void {
     const name = nameOf(server);
-    const wasAbsent = this.#absences.delete(name);
-    const isAbsent = !hasAnswered && (wasAbsent || this.#present.some((one) => nameOf(one) === name));
-    if (isAbsent) this.#absences.set(name, { server, pingAtMs: this.#platform.now() + PING_AFTER_MS });
-    if (isAbsent !== wasAbsent) {
-      this.#present = this.#listed.filter((one) => !this.#absences.has(nameOf(one)));
-    }
+    if (!this.#listed.some((one) => nameOf(one) === name)) return;
+    this.#absences.delete(name);
+    this.#absences.set(name, { server, pingAtMs: this.#platform.now() + PING_AFTER_MS });
+    this.#findPresent();
+  }
+
+  /** Asks a server whether it is there, and notes what comes of it. */
+  ping(server: ServerAddress, ended?: (hasAnswered: boolean) => void): void {
+    if (this.#servers.isClosed) return ended?.(false);
+    this.#servers.attempt(server, { type: "PingRequest" }, Infinity, (outcome) => {
+      this.note(server, outcome);
+      ended?.(outcome.kind === "answered");
+    });
+  }
+
+  #findPresent(): void {
+    this.#present = this.#listed.filter((one) => !this.#absences.has(nameOf(one)));
   }
 
   #startOf(request: ClientRequest, first: ServerAddress | undefined): number {
@@ -71,13 +95,9 @@ export class ServerOrder {
     return readModeOf(request) === "any" ? Math.floor(this.#platform.random() * this.#present.length) : 0;
   }
 
-  /** No call waits for the ping. */
   #maybePing(absence: Absence): void {
-    if (this.#servers.isClosed || this.#servers.turnMs < absence.pingAtMs) return;
+    if (this.#servers.turnMs < absence.pingAtMs) return;
     absence.pingAtMs = Infinity;
-    this.#servers.attempt(absence.server, { type: "PingRequest" }, Infinity, ({ kind }) => {
-      if (kind === "answered") this.note(absence.server, true);
-      else absence.pingAtMs = this.#platform.now() + PING_AFTER_MS;
-    });
+    this.ping(absence.server);
   }
 }

@@ -2,7 +2,7 @@
  * Whom a client asks, and how often, while a part of the cluster is out. All of it on virtual time.
  */
 import { assert, assertEquals } from "@std/assert";
-import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, encodePacket, type ReadMode } from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/caller.ts";
 import type { ClientError } from "../../src/client/errors.ts";
 import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/event_platform.ts";
@@ -17,9 +17,10 @@ const KEY = new Uint8Array([1]);
 const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 const GET_ANY = { ...GET, mode: "any" } as const;
 const GET_STALE = { ...GET, mode: "stale" } as const;
+const HASTY = { timeoutMs: 500 };
 const SEEN = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
 
-/** Three nodes at the ports 1 to 3, and a client of them. An answer takes 1 ms. */
+/** Three nodes at the ports 1 to 3, and a client of them. A long answer never gets beyond its first page. */
 class FakeCluster implements EventPlatform {
   readonly #queue = new EventQueue();
   readonly random = new Random(1, "outages").next;
@@ -29,6 +30,7 @@ class FakeCluster implements EventPlatform {
   frozen: readonly number[] = [];
   /** 0 for none. */
   leader = 3;
+  answerMs = 1;
 
   constructor({ isOneShot = false } = {}) {
     this.caller = new Caller({
@@ -64,7 +66,7 @@ class FakeCluster implements EventPlatform {
         if (this.frozen.includes(node)) continue;
         const message = this.#responseOf(node, packet.message);
         const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
-        this.#queue.after(1, () => {
+        this.#queue.after(this.answerMs, () => {
           buffer.set(frame);
           events?.came(frame.length);
         });
@@ -86,7 +88,7 @@ class FakeCluster implements EventPlatform {
     }
     return request.type === "GetRequest"
       ? { type: "GetResponse", found: true, value: KEY, ...SEEN }
-      : { type: "DataResponse", pairs: [], more: false, ...SEEN };
+      : { type: "DataResponse", pairs: [], more: true, ...SEEN };
   }
 
   pass(forMs: number): void {
@@ -115,30 +117,105 @@ class FakeCluster implements EventPlatform {
     });
   }
 
+  stream(mode: ReadMode, options?: CallOptions): PageQueue {
+    const pages = new PageQueue();
+    this.caller.stream({ type: "DataRequest", mode }, this.caller.limits(options), pages);
+    return pages;
+  }
+
   /** The nodes that got requests of this type since the last look. */
   takeAsked(type: ClientRequest["type"] = "GetRequest"): number[] {
     return this.asked.splice(0).filter((one) => one.type === type).map(({ node }) => node);
   }
 }
 
-Deno.test("calls with time for one attempt get past frozen servers", () => {
+Deno.test("hasty calls of a new client get past frozen servers, and share the pings for that", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1, 2];
-  assertEquals(cluster.call(4, GET, { timeoutMs: 500 }), ["noAnswer", "noAnswer", "done", "done"]);
+  const ends = cluster.begin(20, GET, HASTY);
+  cluster.pass(250);
+  assertEquals(ends, new Array(20).fill("done"));
+  assertEquals(cluster.takeAsked("PingRequest"), [1, 2, 3]);
 });
 
-Deno.test("when all servers were silent, calls take them in turns", () => {
+Deno.test("a hasty call is served by nodes that need more time than a ping gets", () => {
+  const cluster = new FakeCluster();
+  cluster.answerMs = 200;
+  assertEquals(cluster.call(1, GET_STALE, HASTY), ["done"]);
+  assertEquals(cluster.takeAsked(), [1]);
+});
+
+Deno.test("a call with time enough sends no ping", () => {
+  const cluster = new FakeCluster();
+  cluster.call(1, GET);
+  assertEquals(cluster.takeAsked("PingRequest"), []);
+});
+
+Deno.test("a leader that freezes fails one hasty call", () => {
+  const cluster = new FakeCluster();
+  cluster.leader = 1;
+  cluster.call(1, GET);
+  cluster.frozen = [1];
+  cluster.leader = 3;
+  assertEquals(cluster.call(3, GET, HASTY), ["noAnswer", "done", "done"]);
+});
+
+Deno.test("when all servers were silent, hasty calls find the one that is back", () => {
+  const cluster = new FakeCluster();
+  cluster.call(1, GET);
+  cluster.frozen = [1, 2, 3];
+  assertEquals(cluster.call(1, GET), ["noAnswer"]);
+  cluster.frozen = [1, 2];
+  assertEquals(cluster.call(2, GET_ANY, HASTY), ["done", "done"]);
+});
+
+Deno.test("closing ends a call that waits for pings, and leaves no timer", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1, 2, 3];
-  cluster.call(6, GET, { timeoutMs: 500 });
-  assertEquals(cluster.takeAsked(), [1, 2, 3, 1, 2, 3]);
+  const ends = cluster.begin(1, GET, HASTY);
+  cluster.pass(100);
+  cluster.caller.close();
+  cluster.pass(0);
+  assertEquals([ends.length, cluster.timers.size], [1, 0]);
+});
+
+for (const read of [GET, GET_ANY]) {
+  Deno.test(`reads in mode "${read.mode}" that wait for a leader go on with the first page of another`, () => {
+    const cluster = new FakeCluster();
+    cluster.leader = 0;
+    const queues = Array.from({ length: 100 }, () => cluster.stream(read.mode));
+    cluster.pass(200);
+    cluster.leader = 2;
+    cluster.pass(50);
+    assertEquals(queues.filter(({ isBegun }) => isBegun).length, 100);
+  });
+}
+
+Deno.test("a server that falls silent within a long answer is asked last", () => {
+  const cluster = new FakeCluster();
+  cluster.stream("stale");
+  cluster.pass(1_100);
+  cluster.call(1, GET_STALE);
+  assertEquals(cluster.takeAsked(), [2]);
+});
+
+Deno.test("a reader that gives up is not held against the server", () => {
+  const cluster = new FakeCluster();
+  const reader = new AbortController();
+  const pages = cluster.stream("stale", { signal: reader.signal });
+  cluster.pass(0);
+  reader.abort();
+  pages.cancel?.();
+  cluster.pass(10);
+  cluster.call(1, GET_STALE);
+  assertEquals(cluster.takeAsked(), [1]);
 });
 
 Deno.test("a long answer and a one-shot request are asked of the leader that is known", () => {
   const cluster = new FakeCluster({ isOneShot: true });
   cluster.call(3, GET);
   assertEquals(cluster.takeAsked(), [1, 3, 3, 3]);
-  cluster.caller.stream({ type: "DataRequest", mode: "leader" }, cluster.caller.limits(), new PageQueue());
+  cluster.stream("leader");
   cluster.pass(10);
   assertEquals(cluster.takeAsked("DataRequest"), [3]);
 });
@@ -168,13 +245,12 @@ for (const read of [GET_ANY, GET_STALE]) {
   });
 }
 
-Deno.test("a request about a node itself goes to the first server, also if that was silent", () => {
+Deno.test("a snapshot, which may take all its time, is asked of the server that has answered the ping", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
-  cluster.call(1, GET);
-  cluster.frozen = [];
+  cluster.call(1, { type: "PingRequest" });
   cluster.call(1, { type: "SnapshotRequest" });
-  assertEquals(cluster.takeAsked("SnapshotRequest"), [1]);
+  assertEquals(cluster.takeAsked("SnapshotRequest"), [2]);
 });
 
 Deno.test("reads that wait for a leader ask one at a time, and all go on when there is one", () => {
