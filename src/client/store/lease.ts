@@ -161,7 +161,7 @@ export class Lease implements AsyncDisposable {
   }
 
   #loseByTime(): void {
-    this.#lose(`the cluster could not be told for ${this.ttlMs} ms that it is needed`);
+    this.#lose(`it lasts ${this.ttlMs} ms, and the cluster has not renewed it in time`);
   }
 
   #lose(why: string): void {

@@ -162,7 +162,8 @@ export class ChangeWatch implements AsyncIterable<Change> {
 
   /**
    * The version up to which the loop has taken every change and asked for the next. A program that stores it, and
-   * watches after it when it starts again, misses nothing.
+   * watches after it when it starts again, misses nothing. That holds for one loop at a time: of several, one may ask
+   * for more while another still works on its change.
    */
   get resumeAfter(): string {
     return versionstampOf(this.#news.version);
