@@ -173,9 +173,9 @@ export class Caller {
     // Any node has news, but the client already has a connection to the leader.
     const prefersLeader = needsLeader(call.request) || call.request.type === "SubscribeRequest";
     const first = chosen ?? (prefersLeader ? search.leader : undefined);
-    if (first !== undefined || !order.isGuess || !this.#isHasty(call.limits)) {
-      return this.#beginAt(first, call);
-    }
+    // A call with more time waits too, or it would overtake those before it.
+    const waits = this.#rollCall.isUnderWay || (order.isGuess && this.#isHasty(call.limits));
+    if (first !== undefined || !waits) return this.#beginAt(first, call);
     const leftMs = Math.max(0, call.limits.deadlineMs - this.#shared.servers.turnMs);
     this.#rollCall.find(leftMs / 2, (found) => this.#beginAt(found, call));
   }

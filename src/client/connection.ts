@@ -347,9 +347,10 @@ export class Connection implements StreamEvents {
     withdraw(expired.filter(({ number }) => number > this.#sentUpTo), this.#unsent);
     for (const waiting of expired) this.#waiting.delete(waiting);
     for (const waiting of expired) {
-      waiting.settle(
-        this.#unansweredOf(waiting, `no answer in ${Math.round(waiting.limitMs)} ms`, "silence"),
-      );
+      // A node that has said something else meanwhile is only slow.
+      const hasSpoken = this.#hasHeard && this.#heardMs + waiting.limitMs > waiting.expiresMs;
+      const reason = `no answer in ${Math.round(waiting.limitMs)} ms`;
+      waiting.settle(this.#unansweredOf(waiting, reason, hasSpoken ? undefined : "silence"));
     }
   }
 

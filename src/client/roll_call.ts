@@ -3,7 +3,7 @@
  * are silent, and each command at a shell is a new client.
  *
  * It pings the servers in their order, each a little after the one before. A slow one may still be the first to answer.
- * The call itself goes out afterwards, so no write is left at a silent node with an unknown outcome.
+ * It does not try them with the call itself: a write that is sent to a silent node has an unknown outcome.
  *
  * @module
  */
@@ -14,10 +14,13 @@ import type { ServerOrder } from "./server_order.ts";
 export class RollCall {
   readonly #listed: readonly ServerAddress[];
   readonly #order: ServerOrder;
-  readonly #platform: Pick<EventPlatform, "after" | "soon">;
-  /** What wakes each call. They share the pings. */
-  readonly #waiting = new Set<(found?: ServerAddress) => void>();
-  /** Stands for the latest ping; undefined between two roll calls. */
+  readonly #platform: Pick<EventPlatform, "after" | "now" | "soon">;
+  /** The calls that wait, in their order. They share the pings. */
+  readonly #waiting: ((found: ServerAddress | undefined) => void)[] = [];
+  /** When the hastiest of them has to go on. */
+  #untilMs = Infinity;
+  /** The place of the server that was pinged last. */
+  #place = 0;
   #cancelPatience: (() => void) | undefined;
 
   constructor(listed: readonly ServerAddress[], order: ServerOrder, platform: EventPlatform) {
@@ -26,35 +29,46 @@ export class RollCall {
     this.#platform = platform;
   }
 
-  /** Calls `goOn` with the first server that answers, or with none after `maxMs` at the latest. */
-  find(maxMs: number, goOn: (found?: ServerAddress) => void): void {
-    const wake = (found?: ServerAddress) => {
-      cancel();
-      this.#waiting.delete(wake);
-      this.#platform.soon(() => goOn(found));
-    };
-    const cancel = this.#platform.after(maxMs, () => wake());
-    this.#waiting.add(wake);
-    if (this.#cancelPatience === undefined) this.#ask(0, maxMs / this.#listed.length);
+  get isUnderWay(): boolean {
+    return this.#waiting.length > 0;
   }
 
-  #ask(place: number, patienceMs: number): void {
+  /** Calls `goOn` with the first server that answers, or with none after `maxMs` at the latest. */
+  find(maxMs: number, goOn: (found: ServerAddress | undefined) => void): void {
+    this.#waiting.push(goOn);
+    const untilMs = this.#platform.now() + maxMs;
+    if (untilMs >= this.#untilMs) return;
+    this.#untilMs = untilMs;
+    if (this.#waiting.length === 1) this.#ask(0);
+    else this.#setPatience();
+  }
+
+  #ask(place: number): void {
     const server = this.#listed[place];
     if (server === undefined) return this.#end(undefined);
-    this.#cancelPatience?.();
-    const cancel = this.#cancelPatience = this.#platform.after(patienceMs, () => {
-      this.#order.noteSilence(server);
-      this.#ask(place + 1, patienceMs);
-    });
-    this.#order.ping(server, (hasAnswered) => {
+    this.#place = place;
+    this.#setPatience();
+    const goOn = (hasAnswered: boolean) => {
       if (hasAnswered) this.#end(server);
-      else if (this.#cancelPatience === cancel) this.#ask(place + 1, patienceMs);
+      else if (this.isUnderWay && this.#place === place) this.#ask(place + 1);
+    };
+    // In a later step: the connection that tells the outcome is in the middle of its own work.
+    this.#order.ping(server, (hasAnswered) => this.#platform.soon(() => goOn(hasAnswered)));
+  }
+
+  /** Each server that is left gets an equal part of the time. */
+  #setPatience(): void {
+    const leftMs = Math.max(0, this.#untilMs - this.#platform.now());
+    this.#cancelPatience?.();
+    this.#cancelPatience = this.#platform.after(leftMs / (this.#listed.length - this.#place), () => {
+      this.#order.noteSilence(this.#listed[this.#place] as ServerAddress);
+      this.#ask(this.#place + 1);
     });
   }
 
   #end(found: ServerAddress | undefined): void {
     this.#cancelPatience?.();
-    this.#cancelPatience = undefined;
-    for (const wake of this.#waiting) wake(found);
+    this.#untilMs = Infinity;
+    for (const goOn of this.#waiting.splice(0)) goOn(found);
   }
 }

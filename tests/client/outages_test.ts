@@ -145,6 +145,29 @@ Deno.test("a hasty call is served by nodes that need more time than a ping gets"
   assertEquals(cluster.takeAsked(), [1]);
 });
 
+Deno.test("a slow leader whose answer the deadline has cut off is not taken for silent", () => {
+  const cluster = new FakeCluster();
+  cluster.answerMs = 300;
+  cluster.leader = 1;
+  cluster.call(1, GET, HASTY); // the pings have taken half of its time
+  assertEquals(cluster.call(2, GET, HASTY), ["done", "done"]);
+});
+
+Deno.test("no call overtakes one that waits for pings", () => {
+  const cluster = new FakeCluster();
+  cluster.begin(1, GET_STALE, HASTY);
+  cluster.begin(1, { type: "StatusRequest" });
+  cluster.pass(10);
+  assertEquals(cluster.asked.map(({ type }) => type), ["PingRequest", "GetRequest", "StatusRequest"]);
+});
+
+Deno.test("the pings keep up with the hastiest call that waits", () => {
+  const cluster = new FakeCluster();
+  cluster.frozen = [1];
+  cluster.begin(1, GET, { timeoutMs: 1_900 });
+  assertEquals(cluster.call(1, GET, HASTY), ["done"]);
+});
+
 Deno.test("a call with time enough sends no ping", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
