@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  type CallOptions,
   type ClientPlatform,
   DraftyClient,
   type DraftyClientOptions,
@@ -30,11 +31,8 @@ export type Asking = Pick<
 >;
 
 /** A command that may take minutes does not wait that long in silence for nodes that are not there. */
-export async function requireAnswer(
-  { given }: Pick<ActionContext, "given">,
-  ask: (options: { readonly timeoutMs: number }) => Promise<unknown>,
-): Promise<void> {
-  if (!given.values.has("timeout")) await ask({ timeoutMs: DEFAULT_TIMEOUT_MS });
+export function firstAnswerOptions(given: Pick<Arguments, "values">): CallOptions | undefined {
+  return given.values.has("timeout") ? undefined : { timeoutMs: DEFAULT_TIMEOUT_MS };
 }
 
 /** The client for these options. Their timeout wins over the one in `more`. */

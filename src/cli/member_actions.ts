@@ -4,7 +4,7 @@
  * @module
  */
 import { type ClusterMembers, type MemberAddress, nameOf } from "../client/mod.ts";
-import { requireAnswer } from "./client_asking.ts";
+import { firstAnswerOptions } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { clusterAdviceOf } from "./hints.ts";
@@ -24,7 +24,8 @@ export async function ping({ client, io, isJson }: ActionContext): Promise<numbe
 }
 
 export async function snapshot({ client, io, isJson, given }: ActionContext): Promise<number> {
-  await requireAnswer({ given }, (options) => client.ping(options)); // a snapshot needs no leader
+  // A snapshot needs no leader, but stays with one node for all its time. The ping finds one that is not frozen.
+  await client.ping(firstAnswerOptions(given));
   const { node, index, totalBytes } = await client.snapshot();
   io.out(
     isJson

@@ -4,7 +4,7 @@
  * @module
  */
 import { DraftyStore, ForbiddenError, runtimePlatform, StoreCalls } from "../client/mod.ts";
-import { requireAnswer } from "./client_asking.ts";
+import { firstAnswerOptions } from "./client_asking.ts";
 import type { ActionContext } from "./client_context.ts";
 
 /** @param space "" for plain keys, else the name of a database */
@@ -18,8 +18,9 @@ export function callsOf({ client }: Pick<ActionContext, "client">): StoreCalls {
 }
 
 /** Fails soon if there is no leader. */
-export function requireCluster(context: ActionContext): Promise<void> {
-  return requireAnswer(context, (options) => context.client.members(options));
+export async function requireCluster(context: ActionContext): Promise<void> {
+  const options = firstAnswerOptions(context.given);
+  if (options !== undefined) await context.client.members(options);
 }
 
 /** For requests that only a hint needs: a token that may not make them gets no hint, and no error. */
