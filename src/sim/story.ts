@@ -10,7 +10,7 @@ import type { Failure, RunResult } from "./run.ts";
 import { groupedLines } from "./story_groups.ts";
 import type { TraceKind, TraceLine } from "./trace.ts";
 
-/** The most lines between the first and the end, so that a whole story fits on a screen. */
+/** So many lines before the end fit on a screen. Only the faults of a plan make a story longer. */
 const MAX_LINES = 18;
 /** The most lines of the explanation at the end. For what clients saw, they show the answer that does not fit. */
 const MAX_DETAIL_LINES = 3;
@@ -156,7 +156,7 @@ function keyOf(detail: string): string | undefined {
   return /on key ("(?:[^"\\]|\\.)*")/.exec(detail)?.[1];
 }
 
-/** At most `MAX_LINES`, the weightiest. */
+/** The weightiest `MAX_LINES`, and beyond them each fault of a plan: the failure may need them all. */
 function chosen(
   lines: readonly TraceLine[],
   failure: Failure | undefined,
@@ -169,7 +169,8 @@ function chosen(
   if (telling.length < FEW_LINES) telling = [...lines.keys()].slice(-FEW_LINES);
   for (const i of telling.slice(telling.length - lastCount)) weights[i] = Infinity;
   const kept = telling.sort((a, b) => (weights[b] ?? 0) - (weights[a] ?? 0) || b - a)
-    .slice(0, MAX_LINES).sort((a, b) => a - b);
+    .filter((i, rank) => rank < MAX_LINES || (isEachFaultNeeded && lines[i]?.kind === "fault"))
+    .sort((a, b) => a - b);
   return kept.flatMap((i) => lines[i] ?? []);
 }
 
