@@ -16,11 +16,11 @@ import { isPage, type PageQueue } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
 import { type Call, type CallUser, Pursuit, type Shared } from "./pursuit.ts";
 import { PutGroup } from "./put_group.ts";
-import { ReadLine } from "./read_line.ts";
 import { RollCall } from "./roll_call.ts";
 import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { Troubles } from "./troubles.ts";
+import { WaitingReads } from "./waiting_reads.ts";
 
 export interface CallerOptions extends ServersOptions {
   readonly timeoutMs: number;
@@ -49,12 +49,12 @@ export class Caller {
       servers,
       search: new LeaderSearch(platform),
       order: new ServerOrder(options.servers, servers, platform),
-      readLine: new ReadLine(platform),
+      waitingReads: new WaitingReads(platform),
       troubles: new Troubles(),
       onRedirect,
       onRetry,
     };
-    this.#rollCall = new RollCall(options.servers, this.#shared.order, platform);
+    this.#rollCall = new RollCall(options, this.#shared.order);
   }
 
   /** The limits of a call that begins now. */
@@ -109,7 +109,7 @@ export class Caller {
   close(): void {
     this.#shared.servers.close();
     this.#shared.search.stop();
-    this.#shared.readLine.open();
+    this.#shared.waitingReads.open();
   }
 
   // ------------------------------------------------------------------------------------------- within
@@ -169,21 +169,13 @@ export class Caller {
 
   /** Begins a pursuit: at `chosen`, else at the leader if the request is for it, else at the first server in the order. */
   #pursue(call: Call, chosen?: ServerAddress): void {
-    const { search, order } = this.#shared;
+    const { search } = this.#shared;
     // Any node has news, but the client already has a connection to the leader.
     const prefersLeader = needsLeader(call.request) || call.request.type === "SubscribeRequest";
     const first = chosen ?? (prefersLeader ? search.leader : undefined);
-    // A call with more time waits too, or it would overtake those before it.
-    const waits = this.#rollCall.isUnderWay || (order.isGuess && this.#isHasty(call.limits));
-    if (first !== undefined || !waits) return this.#beginAt(first, call);
+    if (first !== undefined || !this.#rollCall.isNeededFor(call.limits)) return this.#beginAt(first, call);
     const leftMs = Math.max(0, call.limits.deadlineMs - this.#shared.servers.turnMs);
     this.#rollCall.find(leftMs / 2, (found) => this.#beginAt(found, call));
-  }
-
-  /** Whether a silent minority of the servers could leave a call less time than one attempt may take. */
-  #isHasty({ timeoutMs }: CallLimits): boolean {
-    const { servers: { length }, attemptTimeoutMs } = this.#options;
-    return length > 1 && timeoutMs < attemptTimeoutMs * (Math.floor(length / 2) + 1);
   }
 
   #beginAt(first: ServerAddress | undefined, call: Call): void {

@@ -4,20 +4,17 @@
  *
  * @module
  */
-import type { EventPlatform } from "./event_platform.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
-
-type Timers = Pick<EventPlatform, "after" | "soon">;
+import { Sleepers, type Timers } from "./sleepers.ts";
 
 export class LeaderSearch {
-  readonly #platform: Timers;
-  readonly #wakers = new Set<() => void>();
+  readonly #sleepers: Sleepers;
   #leader: ServerAddress | undefined;
   /** The request that looks for the leader. */
   #scout: object | undefined;
 
   constructor(platform: Timers) {
-    this.#platform = platform;
+    this.#sleepers = new Sleepers(platform);
   }
 
   get leader(): ServerAddress | undefined {
@@ -28,7 +25,7 @@ export class LeaderSearch {
   found(server: ServerAddress): void {
     if (this.#leader !== undefined && nameOf(this.#leader) === nameOf(server)) return;
     this.#leader = server;
-    this.#wakeAll();
+    this.#sleepers.wakeAll();
   }
 
   /** Notes that a server did not answer as a leader does. */
@@ -53,30 +50,18 @@ export class LeaderSearch {
 
   /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
   sleep(ms: number, goOn: () => void): void {
-    const wake = () => {
-      cancel();
-      this.#wakers.delete(wake);
-      this.#platform.soon(goOn);
-    };
-    // Timers count whole milliseconds. One that rings a fraction early would leave some time, and the caller would
-    // use it.
-    const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
-    this.#wakers.add(wake);
+    this.#sleepers.add(ms, goOn);
   }
 
   /** `request` is over. If it looked for the leader, another request takes over the search. */
   ended(request: object): void {
     if (this.#scout !== request) return;
     this.#scout = undefined;
-    this.#wakeAll();
+    this.#sleepers.wakeAll();
   }
 
   /** Ends all waits, because the client closes. */
   stop(): void {
-    this.#wakeAll();
-  }
-
-  #wakeAll(): void {
-    for (const wake of [...this.#wakers]) wake();
+    this.#sleepers.wakeAll();
   }
 }

@@ -14,10 +14,10 @@ import type { EventPlatform } from "./event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "./page_queue.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
-import type { ReadLine } from "./read_line.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
 import type { Troubles } from "./troubles.ts";
+import type { WaitingReads } from "./waiting_reads.ts";
 
 /**
  * With less time left than this, the client begins no further attempt after a failure. The deadline would cut the
@@ -38,7 +38,7 @@ export interface Shared {
   readonly servers: Servers;
   readonly search: LeaderSearch;
   readonly order: ServerOrder;
-  readonly readLine: ReadLine;
+  readonly waitingReads: WaitingReads;
   readonly troubles: Troubles;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
   /** Called after each attempt that another one follows, if there is time. */
@@ -159,12 +159,13 @@ export class Pursuit {
 
   /** Waits before the next attempt; until the deadline, if the attempt would begin too late. */
   #pause(pauseMs: number, next: ServerAddress, last: Attempt): void {
-    const { search, readLine } = this.#shared;
+    const { search, waitingReads } = this.#shared;
     const leftMs = this.#leftMs();
     const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
     if (this.#isForLeader) return search.pause(this.#progress, ms, leftMs, attempt);
-    const lineUp = () => this.#step(() => readLine.wait(this.#leftMs(), this.#call.limits.signal, attempt));
+    const lineUp = () =>
+      this.#step(() => waitingReads.wait(this.#leftMs(), this.#call.limits.signal, attempt));
     search.sleep(ms, this.#isForAny && doesNotLead(last) ? lineUp : attempt);
   }
 
@@ -201,9 +202,9 @@ export class Pursuit {
   }
 
   #learn(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
-    const { search, troubles, order, readLine } = this.#shared;
+    const { search, troubles, order, waitingReads } = this.#shared;
     order.note(server, attempt);
-    if (this.#isForAny && !doesNotLead(attempt)) readLine.open();
+    if (this.#isForAny && !doesNotLead(attempt)) waitingReads.open();
     if (isFromLeader) {
       search.found(server);
       search.ended(this.#progress);

@@ -7,14 +7,18 @@
  *
  * @module
  */
+import type { CallLimits } from "./call_limits.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { ServerAddress } from "./platform.ts";
 import type { ServerOrder } from "./server_order.ts";
+import type { ServersOptions } from "./servers.ts";
 
 export class RollCall {
   readonly #listed: readonly ServerAddress[];
   readonly #order: ServerOrder;
   readonly #platform: Pick<EventPlatform, "after" | "now" | "soon">;
+  /** With less time than this, a silent minority of the servers could leave a call no whole attempt. */
+  readonly #enoughMs: number;
   /** The calls that wait, in their order. They share the pings. */
   readonly #waiting: ((found: ServerAddress | undefined) => void)[] = [];
   /** When the hastiest of them has to go on. */
@@ -23,13 +27,19 @@ export class RollCall {
   #place = 0;
   #cancelPatience: (() => void) | undefined;
 
-  constructor(listed: readonly ServerAddress[], order: ServerOrder, platform: EventPlatform) {
-    this.#listed = listed;
+  constructor({ servers, attemptTimeoutMs, platform }: ServersOptions, order: ServerOrder) {
+    this.#listed = servers;
+    this.#enoughMs = servers.length > 1 ? attemptTimeoutMs * (Math.floor(servers.length / 2) + 1) : 0;
     this.#order = order;
     this.#platform = platform;
   }
 
-  get isUnderWay(): boolean {
+  /** While pings are under way, a call with more time waits too. Else it would overtake those before it. */
+  isNeededFor({ timeoutMs }: CallLimits): boolean {
+    return this.#isUnderWay || (this.#order.isGuess && timeoutMs < this.#enoughMs);
+  }
+
+  get #isUnderWay(): boolean {
     return this.#waiting.length > 0;
   }
 
@@ -50,7 +60,7 @@ export class RollCall {
     this.#setPatience();
     const goOn = (hasAnswered: boolean) => {
       if (hasAnswered) this.#end(server);
-      else if (this.isUnderWay && this.#place === place) this.#ask(place + 1);
+      else if (this.#isUnderWay && this.#place === place) this.#ask(place + 1);
     };
     // In a later step: the connection that tells the outcome is in the middle of its own work.
     this.#order.ping(server, (hasAnswered) => this.#platform.soon(() => goOn(hasAnswered)));

@@ -3,7 +3,7 @@
  *
  * A machine without power refuses no connection, so an attempt there takes all its time. If each call began there again,
  * each would take a second, and calls with less time would never reach the nodes that run. A refused connection costs
- * next to nothing, and changes no order.
+ * next to nothing, and does not count as silence.
  *
  * @module
  */
@@ -46,13 +46,13 @@ export class ServerOrder {
   }
 
   /**
-   * All listed servers, in the order for this request.
+   * All listed servers, in the order for this request. Pings the silent ones that it passes over, when that is due.
    *
    * @param first where the call begins, if that is settled
    */
   serversFor(request: ClientRequest, first: ServerAddress | undefined): readonly ServerAddress[] {
     const start = this.#startOf(request, first);
-    const order = this.#present.slice(start).concat(this.#present.slice(0, start));
+    const order = this.#present.map((_, place, all) => all[(start + place) % all.length] as ServerAddress);
     for (const absence of this.#absences.values()) {
       // No ping is needed for the server that the call asks first, nor to find a leader: the others name it.
       if (order.length > 0 && !needsLeader(request)) this.#maybePing(absence);

@@ -7,31 +7,25 @@
  *
  * @module
  */
-import type { EventPlatform } from "./event_platform.ts";
+import { Sleepers, type Timers } from "./sleepers.ts";
 
 /** The time between two reads that ask again. */
 const GAP_MS = 20;
 
-export class ReadLine {
-  readonly #platform: Pick<EventPlatform, "after" | "soon">;
-  /** What wakes each read, with its signal, in the order in which they came. */
-  readonly #waiting = new Map<() => void, AbortSignal | undefined>();
+export class WaitingReads {
+  readonly #platform: Timers;
+  readonly #sleepers: Sleepers;
   /** Undefined if the next read may ask at once. */
   #cancelGap: (() => void) | undefined;
 
-  constructor(platform: EventPlatform) {
+  constructor(platform: Timers) {
     this.#platform = platform;
+    this.#sleepers = new Sleepers(platform);
   }
 
   /** Calls `goOn` when it is this read's turn, or after `maxMs`. */
   wait(maxMs: number, signal: AbortSignal | undefined, goOn: () => void): void {
-    const wake = () => {
-      cancel();
-      this.#waiting.delete(wake);
-      this.#platform.soon(goOn);
-    };
-    const cancel = this.#platform.after(Math.ceil(maxMs), wake);
-    this.#waiting.set(wake, signal);
+    this.#sleepers.add(maxMs, goOn, signal);
     if (this.#cancelGap === undefined) this.#wakeNext();
   }
 
@@ -40,16 +34,10 @@ export class ReadLine {
     if (this.#cancelGap === undefined) return;
     this.#cancelGap();
     this.#cancelGap = undefined;
-    for (const wake of this.#waiting.keys()) wake();
+    this.#sleepers.wakeAll();
   }
 
   readonly #wakeNext = (): void => {
-    this.#cancelGap = undefined;
-    for (const [wake, signal] of this.#waiting) {
-      wake();
-      if (signal?.aborted === true) continue; // it asks nobody, so it uses no turn
-      this.#cancelGap = this.#platform.after(GAP_MS, this.#wakeNext);
-      return;
-    }
+    this.#cancelGap = this.#sleepers.wakeFirst() ? this.#platform.after(GAP_MS, this.#wakeNext) : undefined;
   };
 }
