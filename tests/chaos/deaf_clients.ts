@@ -5,10 +5,8 @@
  * @module
  */
 import { concat } from "@std/bytes";
+import { counted, PREFACE, requestFrames } from "./http2_frames.ts";
 
-const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const [DATA, HEADERS, SETTINGS] = [0, 1, 4];
-const [END_STREAM, END_HEADERS] = [1, 4];
 const encoder = new TextEncoder();
 
 /** A request to the default database. */
@@ -60,11 +58,7 @@ export class DeafClients implements Disposable {
   async connect(requests: readonly DeafRequest[]): Promise<void> {
     const connection = await Deno.connect({ hostname: "127.0.0.1", port: this.#port });
     this.#connections.push(connection);
-    const bytes = concat([
-      encoder.encode(PREFACE),
-      frame(SETTINGS, 0, 0, new Uint8Array()),
-      ...requests.flatMap((request, number) => this.#framesOf(request, 2 * number + 1)),
-    ]);
+    const bytes = concat([PREFACE, ...requests.map((request, number) => this.framesOf(request, number))]);
     for (let sent = 0; sent < bytes.length;) sent += await connection.write(bytes.subarray(sent));
   }
 
@@ -72,37 +66,18 @@ export class DeafClients implements Disposable {
     for (const connection of this.#connections.splice(0)) connection.close();
   }
 
-  #framesOf({ call, body }: DeafRequest, stream: number): Uint8Array[] {
-    const headers = Object.entries({
-      ":method": "POST",
-      ":scheme": "http",
-      ":authority": "localhost",
-      ":path": `/kv/${call}`,
+  /** The bytes of the request with this number on its connection. */
+  framesOf({ call, body }: DeafRequest, number: number): Uint8Array {
+    const headers = {
       "authorization": "Bearer x",
-      "content-length": `${body.length}`,
       "x-denokv-version": "3",
       "x-denokv-database-id": this.#databaseId,
-    }).flatMap((
-      [name, value],
-    ) => [Uint8Array.of(0), counted(encoder.encode(name)), counted(encoder.encode(value))]);
-    return [frame(HEADERS, END_HEADERS, stream, concat(headers)), frame(DATA, END_STREAM, stream, body)];
+    };
+    return requestFrames(number, `/kv/${call}`, headers, body);
   }
-}
-
-function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
-  const head = new DataView(new ArrayBuffer(9));
-  head.setUint32(0, payload.length << 8 | type);
-  head.setUint8(4, flags);
-  head.setUint32(5, stream);
-  return concat([new Uint8Array(head.buffer), payload]);
 }
 
 /** A field of protobuf that holds bytes. */
 function field(number: number, bytes: Uint8Array): Uint8Array {
   return concat([Uint8Array.of(number << 3 | 2), counted(bytes)]);
-}
-
-/** Up to 126 bytes after their length, as protobuf and HTTP/2 both write them. */
-function counted(bytes: Uint8Array): Uint8Array {
-  return concat([Uint8Array.of(bytes.length), bytes]);
 }

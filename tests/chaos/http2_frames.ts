@@ -1,0 +1,63 @@
+/**
+ * Just enough HTTP/2 to send what no real client would.
+ *
+ * @module
+ */
+import { concat } from "@std/bytes";
+
+const [DATA, HEADERS, RST_STREAM, SETTINGS, PING] = [0, 1, 3, 4, 6];
+const [END_STREAM, END_HEADERS] = [1, 4];
+const CANCEL = 8;
+const encoder = new TextEncoder();
+
+/** What a connection begins with. */
+export const PREFACE = concat([
+  encoder.encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
+  frame(SETTINGS, 0, 0, new Uint8Array()),
+]);
+
+export const PING_FRAME = frame(PING, 0, 0, new Uint8Array(8));
+
+/** The request with this number on its connection, counted from 0. With a body it is a POST. */
+export function requestFrames(
+  number: number,
+  path: string,
+  headers: Readonly<Record<string, string>>,
+  body?: Uint8Array,
+): Uint8Array {
+  const fields = concat(
+    Object.entries({
+      ":method": body === undefined ? "GET" : "POST",
+      ":scheme": "http",
+      ":authority": "localhost",
+      ":path": path,
+      ...headers,
+      ...(body && { "content-length": `${body.length}` }),
+    }).flatMap((texts) => [Uint8Array.of(0), ...texts.map((text) => counted(encoder.encode(text)))]),
+  );
+  const stream = streamOf(number);
+  if (body === undefined) return frame(HEADERS, END_HEADERS | END_STREAM, stream, fields);
+  return concat([frame(HEADERS, END_HEADERS, stream, fields), frame(DATA, END_STREAM, stream, body)]);
+}
+
+/** Takes back the request with this number. */
+export function resetFrame(number: number): Uint8Array {
+  return frame(RST_STREAM, 0, streamOf(number), Uint8Array.of(0, 0, 0, CANCEL));
+}
+
+/** Up to 126 bytes after their length, as protobuf and HTTP/2 both write them. */
+export function counted(bytes: Uint8Array): Uint8Array {
+  return concat([Uint8Array.of(bytes.length), bytes]);
+}
+
+function streamOf(number: number): number {
+  return 2 * number + 1;
+}
+
+function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
+  const head = new DataView(new ArrayBuffer(9));
+  head.setUint32(0, payload.length << 8 | type);
+  head.setUint8(4, flags);
+  head.setUint32(5, stream);
+  return concat([new Uint8Array(head.buffer), payload]);
+}
