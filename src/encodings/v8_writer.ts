@@ -91,7 +91,7 @@ class V8Writer {
     // Checked by its kind and not by its class, because it may come from another realm.
     const kind = kindOf(object);
     if (kind === "Object") return this.#plain(object);
-    if (!UNCLONABLE.has(kind) && !kind.startsWith("Temporal.")) {
+    if (!UNCLONABLE.has(kind) && !kind.startsWith("Temporal.") && !(object instanceof Blob)) {
       const name = BUILT_IN.find((Class) => object instanceof Class)?.name ?? kind;
       if (Object.hasOwn(this.#writers, name)) return this.#writers[name]?.(object as never);
       // A class with a name of its own and no properties keeps its state elsewhere. It would come back as {}.

@@ -106,6 +106,9 @@ Deno.test("an object whose state does not show in its properties is refused, and
     new Blob(["x"]),
     Object.assign(new File(["x"], "name"), { path: "a property does not make up for the content" }),
     Object.assign(Temporal.PlainDate.from("2020-01-01"), { note: "nor for the date" }),
+    Object.defineProperty(Object.assign(new File(["x"], "name"), { a: 1 }), Symbol.toStringTag, {
+      value: "Upload",
+    }),
     new DOMException("x"),
     Object(Symbol()),
   ];
