@@ -14,6 +14,7 @@ import {
 import { crc32 } from "../../../packraft/crc32.ts";
 import { decodeLockText, encodeLockText, LOCK_FILE_NAME } from "../../storage/lock_file.ts";
 import { GarbageFiles } from "./garbage_files.ts";
+import { RenamedFile } from "./renamed_file.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -45,6 +46,7 @@ const SYSTEM_PATH = /^Requires all access/;
 
 export class DenoFileSystem implements FileSystem {
   readonly #garbage = new GarbageFiles();
+  readonly #renamed = new RenamedFile();
 
   makeDirectory(path: string): void {
     attempt("makeDirectory", path, () => {
@@ -84,7 +86,11 @@ export class DenoFileSystem implements FileSystem {
   }
 
   openRead(path: string): ReadFile {
-    return attempt("open", path, () => new DenoReadFile(path, Deno.openSync(path, { read: true })));
+    return attempt(
+      "open",
+      path,
+      () => new DenoReadFile(path, this.#renamed.take(path) ?? Deno.openSync(path)),
+    );
   }
 
   identityOf(path: string): number | undefined {
@@ -108,21 +114,27 @@ export class DenoFileSystem implements FileSystem {
 
   openAppend(path: string, options: { create: boolean }): AppendFile {
     return attempt("open", path, () => {
-      const file = Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
+      const held = options.create ? undefined : this.#renamed.take(path);
+      const file = held ?? Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
       return new DenoAppendFile(path, file);
     });
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => Deno.renameSync(from, to));
+    attempt("rename", from, () => {
+      if (Deno.lstatSync(from).isFile) return this.#renamed.rename(from, to, parentOf(to));
+      this.#renamed.release();
+      Deno.renameSync(from, to);
+    });
   }
 
   remove(path: string, { isGarbage } = { isGarbage: false }): void {
+    this.#renamed.take(path)?.close();
     attempt("remove", path, () => isGarbage ? this.#garbage.remove(path) : Deno.removeSync(path));
   }
 
   syncDirectory(path: string): void {
-    attempt("syncDirectory", path, () => syncDirectory(path));
+    attempt("syncDirectory", path, () => syncDirectory(path, this.#renamed.take(path)));
   }
 
   lock(path: string): DirectoryLock {
@@ -249,8 +261,7 @@ function writeAll(file: Deno.FsFile, bytes: Uint8Array): void {
   for (let done = 0; done < bytes.length;) done += file.writeSync(bytes.subarray(done));
 }
 
-function syncDirectory(path: string): void {
-  const directory = Deno.openSync(path, { read: true });
+function syncDirectory(path: string, directory = Deno.openSync(path)): void {
   try {
     directory.syncSync();
   } finally {

@@ -253,6 +253,32 @@ test("a process that may open no more files has no room, as on a full disk: it p
   }
 });
 
+test("wherever descriptors run out while a segment or a snapshot is begun, the log goes on afterwards", (temp) => {
+  const { openSync } = Deno;
+  for (let granted = 0, left = -1; left < 0; granted++) {
+    const { storage } = openIn(fileSystem, { segmentBytes: 1_000 }, `${temp}/${granted}`);
+    appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 2_000)));
+    left = granted;
+    Deno.openSync = (...args) => {
+      if (left-- > 0) return openSync(...args);
+      throw Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
+    };
+    try {
+      appendAndSync(storage, persist(undefined, entry(2, 1, 2_000)));
+      takeSnapshot(storage, { ...NOTHING, log: [entry(1, 1, 2_000)] }, 1);
+    } catch (error) {
+      if (!(error instanceof StorageFullError)) throw error;
+    } finally {
+      Deno.openSync = openSync;
+    }
+    appendAndSync(storage, persist({ currentTerm: 2, votedFor: 1 }, entry(2, 2, 10)));
+    storage.close();
+    const { storage: again } = open(`${temp}/${granted}`);
+    assertEquals(again.recovered.hardState, { currentTerm: 2, votedFor: 1 });
+    again.close();
+  }
+});
+
 test("disk-full: a full device is told as such, and nothing is lost by it", (temp) => {
   // The log's file is opened as it is, but what is appended goes to a device that is full for a while.
   let isFull = false;
