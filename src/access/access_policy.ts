@@ -54,6 +54,11 @@ export class AccessPolicy {
     return this.#grants === undefined;
   }
 
+  /** Undefined if everybody may do everything. */
+  get grants(): readonly Grant[] | undefined {
+    return this.#grants;
+  }
+
   /** The identity for these credentials; undefined if they are unknown. A token counts before a certificate. */
   identify({ token, certificateName }: Credentials): Identity | undefined {
     if (this.#grants === undefined) return ANYBODY;

@@ -101,8 +101,9 @@ Exit codes: 0 done, 1 there was nothing to retire, 2 usage, 3 there is an author
       `They are flags for deno run. With them a node reaches only the addresses in the configuration: write a new member
 there before you register it. Where nodes have names, it may connect anywhere, since names change their addresses.
 
-The directory above the data directories has to be there. deploy/ has a service that uses this command.`,
-    examples: ["deno run $(drafty permissions --node 1) drafty.js --node 1"],
+Ask the file that the node will run: the flags let it read that file. The directory above the data directories has to
+be there. deploy/ has a service that uses this command.`,
+    examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js --node 1"],
     load: async () => {
       const { runPermissions } = await import("./permissions_command.ts");
       return (given, io) => Promise.resolve(runPermissions(given, io));

@@ -5,7 +5,7 @@
  */
 import { ClientClosedError, DraftyClient, type ServerAddress } from "../client/mod.ts";
 import { loadClusterConfig } from "../config/mod.ts";
-import { type ServingOptions, startNode } from "../gateways/mod.ts";
+import { type ServingOptions, startNodeWith } from "../gateways/mod.ts";
 import type { NodeEnd, RunningNode } from "../node/mod.ts";
 import type { LineLog } from "../platform/deno/mod.ts";
 import { VERSION } from "../version.ts";
@@ -17,6 +17,7 @@ import { isOfOneNode } from "./data_directory_argument.ts";
 import { type Credentials, credentialsOf } from "./credentials.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "./errors.ts";
 import { adviceOf, clusterAdviceOf } from "./hints.ts";
+import { startHttpThread } from "./http_thread.ts";
 import { giveUpPermissions } from "./node_permissions.ts";
 import { nodeLogOf, Verbosity } from "./node_log.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
@@ -111,7 +112,7 @@ async function startUnlessStopped(
   credentials: Credentials,
   signals: StopSignals,
 ): Promise<RunningNode | undefined> {
-  if (server === undefined) return await startNode(options);
+  if (server === undefined) return await startNodeWith(startHttpThread, options);
   const { node, config } = options;
   const platform = nodePlatform(config.tls, config.clusterId, node);
   using join = new DraftyClient({
@@ -122,7 +123,7 @@ async function startUnlessStopped(
   });
   void signals.asked.then(() => join.close());
   try {
-    return await startNode({ ...options, join });
+    return await startNodeWith(startHttpThread, { ...options, join });
   } catch (error) {
     if (error instanceof ClientClosedError) return undefined;
     throw error;

@@ -8,6 +8,7 @@ import type { Arguments } from "./arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { permissionsOf } from "./node_permissions.ts";
+import { programPath } from "./self.ts";
 import { nodeNumber } from "./values.ts";
 
 export function runPermissions(given: Arguments, io: CliIo): number {
@@ -19,6 +20,7 @@ export function runPermissions(given: Arguments, io: CliIo): number {
     config,
     configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
     storageDirectory: values.get("data") ?? config.storageDirectory,
+    programPath: programPath(),
     node: node === undefined ? undefined : nodeNumber("node", node),
   });
   // A shell would take it apart.

@@ -28,6 +28,11 @@ export function selfCommand(args: readonly string[]): CommandLine {
   });
 }
 
+/** The one file of this program, or the directory of its source. Undefined if it is compiled, or from the network. */
+export function programPath(): string | undefined {
+  return Deno.build.standalone ? undefined : import.meta.filename?.replace(/src\/cli\/self\.ts$/, "");
+}
+
 /** What people type in this directory to run this program. Its arguments follow. */
 export function typedCommand(): string {
   const { pathname } = new URL(Deno.mainModule);

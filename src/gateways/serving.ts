@@ -9,41 +9,22 @@ import {
   directoryErrorOf,
   harmlessLog,
   type Log,
-  memorySharesOf,
   type NodeEnd,
   type NodeOptions,
   requireOptions,
   type RunningNode,
-  TroubleLog,
 } from "../node/mod.ts";
-import { listenErrorOf } from "../platform/deno/listen.ts";
-import { followedAccess, lineLog, machineBytes, startNode as startBareNode } from "../platform/deno/mod.ts";
-import { type ClientPlatform, nameOf, runtimePlatform, tlsPlatform } from "../client/mod.ts";
+import { followedAccess, lineLog, startNode as startBareNode } from "../platform/deno/mod.ts";
+import { nameOf } from "../client/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
-import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
-import { clusterStatuses } from "../explanation/node_status.ts";
 import type { AccessPolicy } from "../access/mod.ts";
-import { Callers } from "./callers.ts";
+import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./door.ts";
 import { type JoiningClient, membersToJoin } from "./joining.ts";
-import { ClusterStore } from "./kv_connect/cluster_store.ts";
-import {
-  AccessGuard,
-  DatabaseMetrics,
-  fewAtOnce,
-  FrontDoor,
-  healthRoutes,
-  HttpListener,
-  metricsRoutes,
-  type Route,
-  statusRoute,
-} from "./http/mod.ts";
-import { databaseIdOf, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
-import { pageOf } from "./page/mod.ts";
-
-/** Each has a connection to every node, and waits for those that are silent. */
-const MAX_STATUS_VISITS = 16;
 
 type MemberAddress = RunningNode["address"];
+
+/** Gets ready to open the HTTP port. It is called only for a node that has one. */
+type PrepareDoor = () => Promise<OpenDoor>;
 
 /** The options of a node and of its gateways. */
 export interface ServingOptions extends NodeOptions {
@@ -62,21 +43,34 @@ export interface ServingOptions extends NodeOptions {
  * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
  * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
  */
-export async function startNode(options: ServingOptions): Promise<RunningNode> {
+export function startNode(options: ServingOptions): Promise<RunningNode> {
+  return startNodeWith(() => Promise.resolve(openDoor), options);
+}
+
+/** The same, with another way to open the HTTP port. */
+export async function startNodeWith(prepare: PrepareDoor, options: ServingOptions): Promise<RunningNode> {
   requireOptions("startNode", options, ["config", "node", "dataDirectory", "levels", "join", "log"]);
   try {
-    return await startWithAccess(options, harmlessLog(options.log ?? lineLog()));
+    return await startWithAccess(prepare, options, harmlessLog(options.log ?? lineLog()));
   } catch (error) {
     throw directoryErrorOf(error, options.dataDirectory);
   }
 }
 
-async function startWithAccess(options: ServingOptions, log: Log): Promise<RunningNode> {
+async function startWithAccess(
+  prepare: PrepareDoor,
+  options: ServingOptions,
+  log: Log,
+): Promise<RunningNode> {
   const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
   const members = options.join && await membersToJoin(options.join, options, tell);
   const { access, stop } = await followedAccess(options.config, tell);
   try {
-    const node = await startWithDoors({ ...options, ...(members && { members }), log, access }, tell);
+    const node = await startWithDoors(
+      prepare,
+      { ...options, ...(members && { members }), log, access },
+      tell,
+    );
     void node.ended.then(stop);
     return node;
   } catch (error) {
@@ -88,20 +82,31 @@ async function startWithAccess(options: ServingOptions, log: Log): Promise<Runni
 /** The options of a node that knows who may do what. */
 type OptionsWithAccess = ServingOptions & { readonly access: AccessPolicy };
 
-async function startWithDoors(options: OptionsWithAccess, tell: Log): Promise<RunningNode> {
+async function startWithDoors(
+  prepare: PrepareDoor,
+  options: OptionsWithAccess,
+  tell: Log,
+): Promise<RunningNode> {
+  // Before the node begins: whoever sees it answer takes its HTTP port for open too.
+  const prepared = httpPortOf(options) === undefined ? undefined : await prepare();
   const node = await startBareNode(options);
   const httpPort = httpPortOf(options, node.address);
   if (httpPort === undefined) return node;
   try {
-    const door = await openDoor(node, httpPort, options, tell);
-    const url = `${schemeOf(node, options)}://${nameOf({ host: node.address.host, port: httpPort })}`;
+    const { host, clientPort } = node.address;
+    const hasDatabases = options.machine === undefined;
+    const plan = { config: options.config, node: options.node, host, clientPort, httpPort, hasDatabases };
+    const behind = behindDoor(node, options, tell);
+    const open = prepared ?? await prepare();
+    const door = await open(plan, behind, options.adviseOnCluster);
+    const url = `${behind.certificate === undefined ? "http" : "https"}://${
+      nameOf({ host, port: httpPort })
+    }`;
     const whom = options.access.isOpen
       ? options.config.isInsecure ? "everybody" : "this machine only, as there are no tokens"
       : "those who have a token";
     tell(
-      `${
-        hasDatabases(options) ? `is a database for Deno.openKv("${url}")` : `answers at ${url}`
-      }, for ${whom}`,
+      `${hasDatabases ? `is a database for Deno.openKv("${url}")` : `answers at ${url}`}, for ${whom}`,
     );
     return new ServingNode(node, door);
   } catch (error) {
@@ -110,136 +115,24 @@ async function startWithDoors(options: OptionsWithAccess, tell: Log): Promise<Ru
   }
 }
 
-/** Only drafty's own store has databases; another state machine has none. */
-function hasDatabases({ machine }: NodeOptions): boolean {
-  return machine === undefined;
-}
-
 /** The program's options come first, then the file, then what the cluster knows of the node. */
-function httpPortOf({ address, config, node }: NodeOptions, known: MemberAddress): number | undefined {
+function httpPortOf({ address, config, node }: NodeOptions, known?: MemberAddress): number | undefined {
   const portIn = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
   return portIn(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? portIn(known);
 }
 
-interface Door {
-  close(): Promise<void>;
-}
-
-async function openDoor(
-  node: BareNode,
-  httpPort: number,
-  options: OptionsWithAccess,
-  tell: Log,
-): Promise<Door> {
-  const { host, clientPort } = node.address;
-  const platform = platformBeside(node, platformOf(options));
-  const callers = new Callers(options.access, options.config.isInsecure);
-  const metrics = new DatabaseMetrics();
-  const trouble = new TroubleLog(tell, () => performance.now());
-  const databases = hasDatabases(options)
-    ? new KvConnectGateway({
-      callers,
-      storeFor: (token) => new ClusterStore({ host, port: clientPort }, platform, token),
-      databaseId: await databaseIdOf(options.config.clusterId),
-      shares: memorySharesOf(options.config.limits.memoryBytes, machineBytes()),
-      limits: options.config.limits,
-      clock: systemClock,
-      metrics,
-      onOverload: (why) => trouble.say("overloaded", `http port: answers 503: ${why}`),
-    })
-    : undefined;
-  const page = pageOf(
-    { node: options.node, address: { host, port: clientPort } },
-    platform,
-    databases &&
-      { counter: databases, identify: ({ request, peerHost }) => callers.identityOf(request, peerHost) },
-    options.adviseOnCluster,
-  );
-  let listener: HttpListener | undefined;
-  const front = new FrontDoor({
-    databases,
-    routes: [
-      ...metricsRoutes(node.figures, metrics, () => listener?.counts, () => databases?.memory ?? []),
-      ...routesTo(node, options.node, platform),
-      ...page.routes,
-    ],
-    guard: new AccessGuard(callers),
-  });
-  try {
-    const { limits } = options.config;
-    const certificate = schemeOf(node, options) === "https" ? node.certificate : undefined;
-    const door = listener = new HttpListener(front, {
-      hostname: host,
-      port: httpPort,
-      limits,
-      onTrouble: (kind, what) => trouble.say(kind, what),
-      certificate,
-      isKnown: (request, peerHost) => callers.identityOf(request, peerHost) !== undefined,
-    });
-    const stopRenewing = certificate?.onChange(() => door.renew());
-    const giveUp = () => {
-      page.close();
-      databases?.giveUp();
-    };
-    return {
-      close() {
-        stopRenewing?.();
-        return door.close(giveUp);
-      },
-    };
-  } catch (error) {
-    throw listenErrorOf(error, host, httpPort, "http");
-  }
-}
-
-/** What there is to see at the port, besides databases. */
-function routesTo({ address }: RunningNode, node: number, platform: ClientPlatform): readonly Route[] {
-  const self = { node, address: { host: address.host, port: address.clientPort } };
-  const asking = { timeoutMs: MAX_WAIT_MS, platform };
-  return [
-    ...healthRoutes(() => reportOf(self, asking), () => platform.now()),
-    ...fewAtOnce(MAX_STATUS_VISITS, [
-      statusRoute((token) =>
-        clusterStatuses([self], { ...asking, ...(token === undefined ? {} : { token }) })
-      ),
-    ]),
-  ];
-}
-
-/** While a cluster changes over to TLS, its HTTP clients go on without TLS. */
-function schemeOf({ certificate }: BareNode, { config: { tls } }: NodeOptions): "http" | "https" {
-  return certificate === undefined || tls?.isOptional === true ? "http" : "https";
-}
-
-/** How the other nodes are reached. */
-function platformOf({ config: { tls, clusterId }, node }: NodeOptions): ClientPlatform {
-  if (tls === undefined) return runtimePlatform();
-  const { isOptional } = tls;
-  const path = tls.ca.replaceAll("{node}", `${node}`);
-  // Read for each connection: the file may change.
-  return tlsPlatform({
-    isOptional,
-    get ca() {
-      return Deno.readTextFileSync(path);
-    },
-  }, clusterId);
-}
-
-/**
- * The platform of a client in the process of a node. It reaches that node without a socket, and all others over the
- * network.
- */
-function platformBeside(node: RunningNode, platform: ClientPlatform): ClientPlatform {
-  const { host, clientPort } = node.address;
+function behindDoor(node: BareNode, { access, config }: OptionsWithAccess, tell: Log): NodeBehindDoor {
+  const { figures } = node;
   return {
-    ...platform,
-    connect(address, signal) {
-      if (address.host !== host || address.port !== clientPort) return platform.connect(address, signal);
-      const connection = node.connect();
-      return connection === undefined
-        ? Promise.reject(new Error("the node takes no more requests"))
-        : Promise.resolve(connection);
-    },
+    access,
+    tell,
+    // While a cluster changes over to TLS, its HTTP clients go on without TLS.
+    certificate: config.tls?.isOptional === true ? undefined : node.certificate,
+    connect: () => Promise.resolve(node.connect()),
+    ping: () => Promise.resolve(),
+    figures: () =>
+      Promise.resolve({ families: figures.families(), doors: figures.doors(), memory: figures.memory() }),
+    recent: () => Promise.resolve({ intervals: figures.recent.intervals, gaps: figures.recent.gaps }),
   };
 }
 

@@ -28,7 +28,7 @@ function route(path: string, audience: Audience, rest: Partial<Route> = {}): Rou
 }
 
 const routes = [
-  ...healthRoutes(() => Promise.resolve(undefined), () => 0),
+  ...healthRoutes(() => Promise.resolve(undefined), () => 0, () => Promise.resolve()),
   route("/", "read", { accepts: "text/html" }),
   route("/page/*", "anybody"),
   route("/act", "admin", { method: "POST" }),

@@ -97,7 +97,7 @@ Deno.test("in a flood of requests without a token, each connection keeps a few, 
 
 Deno.test("those who ask for /readyz at once share one report", async () => {
   let count = 0;
-  const [, readiness] = healthRoutes(() => Promise.resolve(void count++), () => 0);
+  const [, readiness] = healthRoutes(() => Promise.resolve(void count++), () => 0, () => Promise.resolve());
   const visit = { request: new Request("http://localhost/readyz"), path: "/readyz", peerHost: HOST };
   const exchange = { peerHost: HOST, line: { closeAsStalled() {} }, whenSent: () => Promise.resolve() };
   for (let i = 0; i < 3; i++) assertEquals((await readiness?.answer(visit, exchange))?.status, 503);

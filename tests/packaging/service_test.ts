@@ -1,7 +1,7 @@
 /**
  * The service in `deploy/` as it is: its command runs a node that has only the permissions of `drafty permissions`.
  */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { build } from "../../tools/build.ts";
@@ -13,6 +13,21 @@ const ROOT = new URL("../../", import.meta.url);
 const HOST = "127.0.0.1";
 
 testOnProcesses("the service runs a node with nothing more than it needs", async () => {
+  assertNotMatch(await logOfService(""), /has no thread/);
+});
+
+testOnProcesses(
+  "a node that may not read its program serves HTTP without a thread, and says what it lacks",
+  async () => {
+    assertMatch(
+      await logOfService("--deny-read=drafty.js"),
+      /has no thread .* add \S+drafty\.js to --allow-read/,
+    );
+  },
+);
+
+/** Runs the service with these further flags for Deno, uses it, and stops it. */
+async function logOfService(flags: string): Promise<string> {
   const unit = await Deno.readTextFile(new URL("deploy/drafty.service", ROOT));
   const [, command = ""] = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(unit) ?? [];
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
@@ -28,6 +43,7 @@ testOnProcesses("the service runs a node with nothing more than it needs", async
       "/var/lib/drafty",
       `${temp}/data`,
     )
+      .replace(" $permissions", ` $permissions ${flags}`)
       .replaceAll("deno run", `'${Deno.execPath()}' run`);
     const node = new Deno.Command("/bin/sh", {
       args: ["-c", here],
@@ -49,10 +65,11 @@ testOnProcesses("the service runs a node with nothing more than it needs", async
     }
     node.kill("SIGTERM");
     assertEquals((await node.status).code, 0, await log);
+    return await log;
   } finally {
     await Deno.remove(temp, { recursive: true });
   }
-});
+}
 
 testOnProcesses("a node gives up what it does not need", async () => {
   const program = `

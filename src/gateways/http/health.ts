@@ -14,10 +14,14 @@ import { type Route, sentence } from "./route.ts";
 /** So long all who ask get the same report. Anybody may ask, and a thousand reports at once cost a leader its place. */
 const SHARED_MS = 50;
 
-/** @param ownReport asks the node itself; undefined if it does not answer in time */
+/**
+ * @param ownReport asks the node itself; undefined if it does not answer in time
+ * @param ping resolves when the loop of the node has turned. A port with its own thread would else call a hung node healthy
+ */
 export function healthRoutes(
   ownReport: () => Promise<NodeReport | undefined>,
   now: () => number,
+  ping: () => Promise<void>,
 ): readonly Route[] {
   let last: { readonly report: Promise<NodeReport | undefined>; readonly endsMs: number } | undefined;
   const sharedReport = () => {
@@ -26,7 +30,12 @@ export function healthRoutes(
     return last.report;
   };
   return [
-    { path: "/healthz", method: "GET", audience: "anybody", answer: () => sentence(200, "ok") },
+    {
+      path: "/healthz",
+      method: "GET",
+      audience: "anybody",
+      answer: () => ping().then(() => sentence(200, "ok")),
+    },
     {
       path: "/readyz",
       method: "GET",

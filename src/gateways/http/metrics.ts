@@ -22,6 +22,12 @@ import {
 } from "../../metrics/mod.ts";
 import type { Route } from "./route.ts";
 
+/** The figures of a node, which may run in another thread. */
+export interface FigureSource {
+  figures(): Promise<{ readonly [Name in "families" | "doors" | "memory"]: ReturnType<NodeFigures[Name]> }>;
+  recent(): Promise<NodeFigures["recent"]>;
+}
+
 /** Counts the answers to clients of Deno KV. */
 export class DatabaseMetrics {
   readonly #durations = new Histogram();
@@ -49,7 +55,7 @@ export class DatabaseMetrics {
  * @param memory the shares of memory that the databases have
  */
 export function metricsRoutes(
-  figures: NodeFigures,
+  node: FigureSource,
   databases: DatabaseMetrics,
   http: () => DoorCounts | undefined,
   memory: () => readonly ShareReport[],
@@ -60,11 +66,12 @@ export function metricsRoutes(
       method: "GET",
       audience: "read",
       async answer() {
+        const figures = await node.figures();
         const own = http();
         const families = [
-          ...figures.families(),
-          ...familiesOfDoors({ ...figures.doors(), ...(own && { http: own }) }),
-          ...familiesOfMemory([...figures.memory(), ...memory()]),
+          ...figures.families,
+          ...familiesOfDoors({ ...figures.doors, ...(own && { http: own }) }),
+          ...familiesOfMemory([...figures.memory, ...memory()]),
           ...databases.families(),
           ...await familiesOfProcess(),
         ];
@@ -77,9 +84,8 @@ export function metricsRoutes(
       path: "/recent",
       method: "GET",
       audience: "read",
-      answer() {
-        const { intervals, gaps } = figures.recent;
-        return Response.json(jsonFrom({ intervals, gaps }), { headers: { "cache-control": "no-store" } });
+      async answer() {
+        return Response.json(jsonFrom(await node.recent()), { headers: { "cache-control": "no-store" } });
       },
     },
   ];

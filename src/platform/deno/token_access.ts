@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { AccessPolicy, parseTokenFile } from "../../access/mod.ts";
+import { AccessPolicy, type Grant, parseTokenFile } from "../../access/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { Log } from "../../node/mod.ts";
 import { followFiles, readPrivateText } from "./private_files.ts";
@@ -25,10 +25,8 @@ export async function followedAccess(
   tell: Log,
 ): Promise<FollowedAccess> {
   if (path === undefined) return { access: new AccessPolicy(), stop: () => {} };
-  const { createHash } = await import("node:crypto");
-  const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
   const read = () => parseTokenFile(readPrivateText(path), path);
-  const access = new AccessPolicy({ grants: read(), sha256 });
+  const access = await policyOf(read());
   const stop = followFiles(
     [path],
     () => {
@@ -41,4 +39,12 @@ export async function followedAccess(
       tell(`goes on with the tokens of before, for the new ones cannot be used: ${why}`, { level: "warn" }),
   );
   return { access, stop };
+}
+
+/** Without grants, everybody may do everything. */
+export async function policyOf(grants: readonly Grant[] | undefined): Promise<AccessPolicy> {
+  if (grants === undefined) return new AccessPolicy();
+  const { createHash } = await import("node:crypto");
+  const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
+  return new AccessPolicy({ grants, sha256 });
 }

@@ -1,0 +1,33 @@
+/**
+ * What the thread of a node and the thread of its HTTP port can ask of each other.
+ *
+ * @module
+ */
+import type { Grant } from "../../access/mod.ts";
+import type { DoorPlan, NodeBehindDoor } from "../door.ts";
+import type { PipeEvent } from "./pipes.ts";
+
+/** A certificate and its key, in PEM. */
+export interface Pem {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export type NodeFunctions = Pick<NodeBehindDoor, "figures" | "recent" | "ping" | "tell"> & {
+  /** Connects a pipe to the client port. Resolves to whether the node takes it. */
+  connect(pipe: number): Promise<boolean>;
+  pipe(pipe: number, event: PipeEvent): void;
+};
+
+export type DoorFunctions = {
+  /** Resolves to the reason if the port cannot be opened. */
+  open(
+    plan: DoorPlan,
+    grants: readonly Grant[] | undefined,
+    pem: Pem | undefined,
+  ): Promise<string | undefined>;
+  replaceGrants(grants: readonly Grant[]): void;
+  renew(pem: Pem): void;
+  pipe(pipe: number, event: PipeEvent): void;
+  close(): Promise<void>;
+};

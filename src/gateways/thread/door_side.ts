@@ -1,0 +1,86 @@
+/**
+ * The thread of the HTTP port. It opens the port when the node says so, and stands for the node behind it.
+ *
+ * @module
+ */
+import type { AccessPolicy } from "../../access/mod.ts";
+import type { ClusterAdviser } from "../../explanation/advice.ts";
+import { policyOf } from "../../platform/deno/token_access.ts";
+import { type Door, type NodeBehindDoor, openDoor } from "../door.ts";
+import { Calls, type Channel } from "./calls.ts";
+import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
+import { Pipes } from "./pipes.ts";
+
+/** @param channel leads to the thread that calls `openDoorIn` */
+export function serveDoor(channel: Channel, advise: ClusterAdviser | undefined): void {
+  // A promise, so that a token that is taken back while the port opens does not count for ever.
+  let access: Promise<AccessPolicy> | undefined;
+  let certificate: CopiedCertificate | undefined;
+  let door: Door | undefined;
+  const pipes: Pipes = new Pipes((pipe, event) => calls.send("pipe", pipe, event));
+  const calls = new Calls<DoorFunctions, NodeFunctions>(channel, {
+    async open(plan, grants, pem) {
+      access = policyOf(grants);
+      certificate = pem && new CopiedCertificate(pem);
+      try {
+        door = await openDoor(
+          plan,
+          { ...nodeBehind(calls, pipes), certificate, access: await access },
+          advise,
+        );
+      } catch (error) {
+        return `${error}`;
+      }
+    },
+    replaceGrants: async (grants) => (await access)?.replace(grants),
+    renew: (pem) => certificate?.renew(pem),
+    pipe: pipes.handle,
+    close: async () => await door?.close(),
+  });
+}
+
+function nodeBehind(
+  calls: Calls<DoorFunctions, NodeFunctions>,
+  pipes: Pipes,
+): Omit<NodeBehindDoor, "access" | "certificate"> {
+  let pipeCount = 0;
+  return {
+    tell: (sentence, details) => calls.send("tell", sentence, details),
+    ping: shared(() => calls.ask("ping")),
+    figures: shared(() => calls.ask("figures")),
+    recent: shared(() => calls.ask("recent")),
+    async connect() {
+      const pipe = ++pipeCount;
+      const end = pipes.open(pipe);
+      if (await calls.ask("connect", pipe)) return end;
+      end.close();
+    },
+  };
+}
+
+/** All who ask while a question is under way get its answer. So a flood of them does not reach the node. */
+function shared<Answer>(ask: () => Promise<Answer>): () => Promise<Answer> {
+  let answer: Promise<Answer> | undefined;
+  return () => answer ??= ask().finally(() => answer = undefined);
+}
+
+/** The certificate of the node, as its thread has last told it. */
+class CopiedCertificate implements Pem {
+  cert: string;
+  key: string;
+  readonly #listeners = new Set<() => void>();
+
+  constructor({ cert, key }: Pem) {
+    [this.cert, this.key] = [cert, key];
+  }
+
+  renew({ cert, key }: Pem): void {
+    [this.cert, this.key] = [cert, key];
+    for (const changed of this.#listeners) changed();
+  }
+
+  onChange(changed: () => void): () => void {
+    this.#listeners.add(changed);
+    return () => this.#listeners.delete(changed);
+  }
+}
