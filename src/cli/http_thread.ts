@@ -32,6 +32,8 @@ export async function startHttpThread(): Promise<OpenDoor> {
  * thread that still has connections.
  */
 async function loadThread(): Promise<Worker | string> {
+  // The node has given up the permission to import.
+  if (import.meta.url.startsWith("http")) return "its program comes from the network; run it from a file";
   const path = programPath();
   if (path !== undefined && Deno.permissions.querySync({ name: "read", path }).state !== "granted") {
     return `it may not read its own program; add ${path} to --allow-read`;

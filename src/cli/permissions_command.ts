@@ -16,11 +16,13 @@ export function runPermissions(given: Arguments, io: CliIo): number {
   if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; give drafty permissions --node N`);
   const config = loadClusterConfig(values.get("config"));
   const node = values.get("node");
+  const program = programPath();
   const flags = permissionsOf({
     config,
     configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
     storageDirectory: values.get("data") ?? config.storageDirectory,
-    programPath: programPath(),
+    // No flag can name such a path. The node runs without it, and says what it lacks.
+    programPath: /[\s,]/.test(program ?? "") ? undefined : program,
     node: node === undefined ? undefined : nodeNumber("node", node),
   });
   // A shell would take it apart.

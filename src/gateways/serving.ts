@@ -18,6 +18,7 @@ import { followedAccess, lineLog, startNode as startBareNode } from "../platform
 import { nameOf } from "../client/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
 import type { AccessPolicy } from "../access/mod.ts";
+import { textOfFamilies } from "../metrics/mod.ts";
 import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./door.ts";
 import { type JoiningClient, membersToJoin } from "./joining.ts";
 
@@ -131,7 +132,11 @@ function behindDoor(node: BareNode, { access, config }: OptionsWithAccess, tell:
     connect: () => Promise.resolve(node.connect()),
     ping: () => Promise.resolve(),
     figures: () =>
-      Promise.resolve({ families: figures.families(), doors: figures.doors(), memory: figures.memory() }),
+      Promise.resolve({
+        text: textOfFamilies(figures.families()),
+        doors: figures.doors(),
+        memory: figures.memory(),
+      }),
     recent: () => Promise.resolve({ intervals: figures.recent.intervals, gaps: figures.recent.gaps }),
   };
 }

@@ -9,7 +9,7 @@ import { AccessPolicy } from "../../src/access/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
-import { HttpListener } from "../../src/gateways/http/mod.ts";
+import { HttpListener, Refusal } from "../../src/gateways/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/gateways/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DATABASE_ID } from "./door.ts";
@@ -73,6 +73,29 @@ testOnProcesses(
       for (const connection of connections) connection.close();
     }
     assertEquals(store.watchCount, 0);
+  },
+);
+
+testOnProcesses(
+  "a refusal is answered with its status; any other error with 500, and the log tells it",
+  async () => {
+    const said: string[] = [];
+    const errors = [new Refusal("overloaded", "later"), new TypeError("a bug")];
+    const service = { ...HELLO, answer: () => Promise.reject(errors.shift()) };
+    const listener = new HttpListener(service, {
+      hostname: HOST,
+      port: 0,
+      onTrouble: (_, what) => said.push(what),
+    });
+    try {
+      for (const expected of [[503, "later\n"], [500, "internal error\n"]]) {
+        const response = await fetch(`http://${HOST}:${listener.port}/`);
+        assertEquals([response.status, await response.text()], expected);
+      }
+      assertEquals(said, ["http port: answers 500: TypeError: a bug"]);
+    } finally {
+      await listener.close(() => {});
+    }
   },
 );
 

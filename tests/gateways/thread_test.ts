@@ -6,6 +6,7 @@ import { parseClusterConfig } from "../../src/config/mod.ts";
 import type { DoorPlan, NodeBehindDoor } from "../../src/gateways/door.ts";
 import { type Channel, openDoorIn, serveDoor } from "../../src/gateways/mod.ts";
 import { Pipes, WINDOW_BYTES } from "../../src/gateways/thread/pipes.ts";
+import { sharedQuestion } from "../../src/gateways/thread/shared_question.ts";
 import { ConnectionClosedError } from "../../src/node/errors.ts";
 import type { LocalConnection } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
@@ -57,13 +58,23 @@ Deno.test("a client that closes ends its connection, also while both sides wait 
   await Promise.all(refused);
 });
 
+Deno.test("nobody waits for a node that has hung for long, until it answers again", async () => {
+  const turned = Promise.withResolvers<void>();
+  let count = 0;
+  const ask = sharedQuestion(() => turned.promise.then(() => ++count), 1);
+  for (let i = 0; i < 2; i++) await assertRejects(ask, Error, "has not answered");
+  turned.resolve();
+  await pause(0);
+  assertEquals(await ask(), 2);
+});
+
 const NODE: NodeBehindDoor = {
   access: new AccessPolicy(),
   certificate: undefined,
   tell: () => {},
   connect: () => Promise.resolve(undefined),
   ping: () => Promise.resolve(),
-  figures: () => Promise.resolve({ families: [], doors: {}, memory: [] }),
+  figures: () => Promise.resolve({ text: "", doors: {}, memory: [] }),
   recent: () => Promise.resolve({ intervals: [], gaps: [] }),
 };
 

@@ -62,6 +62,8 @@ async function logOfService(flags: string): Promise<string> {
       await client.put("key", "value");
       const page = await fetch(`http://${HOST}:${httpPort}/`, { headers: { accept: "text/html" } });
       assertMatch(await page.text(), /<html/);
+      const metrics = await fetch(`http://${HOST}:${httpPort}/metrics`);
+      assertMatch(await metrics.text(), /^drafty_\w+_bucket\{.*le="\+Inf"\} [1-9]/m);
     }
     node.kill("SIGTERM");
     assertEquals((await node.status).code, 0, await log);

@@ -16,6 +16,8 @@ import { ListenError } from "../../platform/deno/listen.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import type { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
+import { Refusal } from "./refusal.ts";
+import { sentence } from "./route.ts";
 import { StrangerBudget } from "./stranger_budget.ts";
 
 type Handler = (
@@ -204,11 +206,17 @@ export class HttpConnections {
         const whenSent = () => info.completed.catch(() => {});
         return connection.owe(handler(request, { peerHost, line, whenSent }));
       },
-      () => new Response("internal error\n", { status: 500 }),
+      (error) => this.#answerTo(error),
       () => {},
     );
     const gone = () => this.#table.delete(connection);
     connection.server.finished.then(gone, gone);
+  }
+
+  #answerTo(error: unknown): Response {
+    if (error instanceof Refusal) return sentence(error.status, error.message, error.headers);
+    this.#options.onTrouble("internal", `http port: answers 500: ${error}`);
+    return sentence(500, "internal error");
   }
 }
 

@@ -74,7 +74,8 @@ export class HttpListener {
   }
 }
 
-async function within(limitMs: number, ended: Promise<void>): Promise<void> {
+/** Resolves when `ended` does, or after `limitMs`. */
+export async function within(limitMs: number, ended: Promise<void>): Promise<void> {
   const late = Promise.withResolvers<void>();
   const timer = setTimeout(late.resolve, limitMs);
   await Promise.race([ended, late.promise]);

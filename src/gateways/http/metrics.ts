@@ -24,7 +24,14 @@ import type { Route } from "./route.ts";
 
 /** The figures of a node, which may run in another thread. */
 export interface FigureSource {
-  figures(): Promise<{ readonly [Name in "families" | "doors" | "memory"]: ReturnType<NodeFigures[Name]> }>;
+  /** The families come as text: a histogram is no plain data, and would lose its buckets on the way. */
+  figures(): Promise<
+    {
+      readonly text: string;
+      readonly doors: ReturnType<NodeFigures["doors"]>;
+      readonly memory: readonly ShareReport[];
+    }
+  >;
   recent(): Promise<NodeFigures["recent"]>;
 }
 
@@ -69,13 +76,12 @@ export function metricsRoutes(
         const figures = await node.figures();
         const own = http();
         const families = [
-          ...figures.families,
           ...familiesOfDoors({ ...figures.doors, ...(own && { http: own }) }),
           ...familiesOfMemory([...figures.memory, ...memory()]),
           ...databases.families(),
           ...await familiesOfProcess(),
         ];
-        return new Response(textOfFamilies(families), {
+        return new Response(figures.text + textOfFamilies(families), {
           headers: { "content-type": TEXT_FORMAT, "cache-control": "no-store" },
         });
       },

@@ -10,6 +10,7 @@ import { type Door, type NodeBehindDoor, openDoor } from "../door.ts";
 import { Calls, type Channel } from "./calls.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
+import { sharedQuestion } from "./shared_question.ts";
 
 /** @param channel leads to the thread that calls `openDoorIn` */
 export function serveDoor(channel: Channel, advise: ClusterAdviser | undefined): void {
@@ -46,9 +47,9 @@ function nodeBehind(
   let pipeCount = 0;
   return {
     tell: (sentence, details) => calls.send("tell", sentence, details),
-    ping: shared(() => calls.ask("ping")),
-    figures: shared(() => calls.ask("figures")),
-    recent: shared(() => calls.ask("recent")),
+    ping: sharedQuestion(() => calls.ask("ping")),
+    figures: sharedQuestion(() => calls.ask("figures")),
+    recent: sharedQuestion(() => calls.ask("recent")),
     async connect() {
       const pipe = ++pipeCount;
       const end = pipes.open(pipe);
@@ -56,12 +57,6 @@ function nodeBehind(
       end.close();
     },
   };
-}
-
-/** All who ask while a question is under way get its answer. So a flood of them does not reach the node. */
-function shared<Answer>(ask: () => Promise<Answer>): () => Promise<Answer> {
-  let answer: Promise<Answer> | undefined;
-  return () => answer ??= ask().finally(() => answer = undefined);
 }
 
 /** The certificate of the node, as its thread has last told it. */

@@ -8,9 +8,13 @@
  * @module
  */
 import type { Door, DoorPlan, NodeBehindDoor } from "../door.ts";
+import { within } from "../http/listener.ts";
 import { Calls, type Channel } from "./calls.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
+
+/** Twice what a port takes at most to close. A thread that is flooded or stuck must not keep its node from ending. */
+const CLOSE_LIMIT_MS = 3_000;
 
 /**
  * Resolves to the open door, or to the reason why there is none.
@@ -39,7 +43,8 @@ export async function openDoorIn(
   access.onChange(() => calls.send("replaceGrants", access.grants ?? []));
   certificate?.onChange(() => calls.send("renew", pemOf(certificate)));
   const failure = await calls.ask("open", plan, access.grants, certificate && pemOf(certificate));
-  return failure ?? { close: () => calls.ask("close") };
+  let closed: Promise<void> | undefined;
+  return failure ?? { close: () => closed ??= within(CLOSE_LIMIT_MS, calls.ask("close")) };
 }
 
 function pemOf({ cert, key }: Pem): Pem {
