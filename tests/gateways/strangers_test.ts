@@ -1,9 +1,11 @@
 /** What those without a token can do to the port for HTTP, and to the clients beside them. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { healthRoutes } from "../../src/gateways/http/health.ts";
-import { HttpListener } from "../../src/gateways/http/mod.ts";
+import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
 import { StrangerBudget } from "../../src/gateways/http/stranger_budget.ts";
+import { PREFACE, requestFrames } from "../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
 import { certified, CLUSTER, HOME } from "../platform/deno/certificates.ts";
 
@@ -56,6 +58,43 @@ testOnLoopback("a client that waits for its answer stays, and strangers go befor
   slow.resolve(new Response("done"));
   assertMatch(await next(waiting), /^HTTP\/1.1 200/);
 });
+
+testOnLoopback("a client whose answer may not have left makes no room: it would write again", async () => {
+  const service = { ...HELLO, answer: () => Promise.resolve(HELLO.answer()) };
+  const limits = { ...DEFAULT_LIMITS, connectionsPerAddress: 1 };
+  const listener = new HttpListener(service, { hostname: HOST, port: 0, limits });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => {}));
+  let nowMs = performance.now();
+  Object.defineProperty(performance, "now", { value: () => nowMs, configurable: true });
+  stack.defer(() => void Reflect.deleteProperty(performance, "now"));
+  const client = stack.use(await ask(listener.port, "/"));
+  assertMatch(await next(client), /^HTTP\/1.1 200/);
+  nowMs += 900;
+  assertEquals(await next(stack.use(await ask(listener.port, "/"))), "");
+  nowMs += 200;
+  assertMatch(await next(stack.use(await ask(listener.port, "/"))), /^HTTP\/1.1 200/);
+  assertEquals(await next(client), "");
+});
+
+testOnLoopback(
+  "nothing is done for a connection that was closed, though Deno had read its requests",
+  async () => {
+    let count = 0;
+    const answer = (_request: Request, { line }: Exchange) => {
+      count++;
+      line.closeAsStalled("by this test");
+      return HELLO.answer();
+    };
+    const listener = new HttpListener({ ...HELLO, answer }, { hostname: HOST, port: 0 });
+    await using stack = new AsyncDisposableStack();
+    stack.defer(() => listener.close(() => {}));
+    const client = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+    await client.write(concat([PREFACE, ...[0, 1, 2].map((number) => requestFrames(number, "/", {}))]));
+    while (await next(client) !== "");
+    assertEquals(count, 1);
+  },
+);
 
 testOnLoopback(
   "handshakes that never end take only so many descriptors, and then the port serves again",

@@ -20,6 +20,9 @@ import { Refusal } from "./refusal.ts";
 import { sentence } from "./route.ts";
 import { StrangerBudget } from "./stranger_budget.ts";
 
+/** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */
+const LEAVING_MS = 1_000;
+
 type Handler = (
   request: Request,
   info: { readonly remoteAddr: Deno.NetAddr; readonly completed: Promise<void> },
@@ -196,6 +199,8 @@ export class HttpConnections {
       socket,
       connection.stream.signal,
       (request, info) => {
+        // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
+        if (connection.isClosed) return new Response(null, { status: 503 });
         const peerHost = info.remoteAddr.hostname;
         connection.heard(true, 0);
         connection.isKnown ||= isKnown(request, peerHost);
@@ -225,16 +230,18 @@ class HttpConnection extends TrackedConnection<ServedSocket> {
   /** Whether one of its requests was from somebody whom the cluster knows. */
   isKnown = false;
   #owedCount = 0;
+  #answeredMs = -Infinity;
   readonly #answered = () => {
     this.#owedCount--;
     this.tookAll();
+    this.#answeredMs = this.heardMs;
   };
 
   constructor(luid: string, socket: Deno.Conn) {
     super(luid, new ServedSocket(socket), () => performance.now());
   }
 
-  /** Keeps the connection until the answer is there. A client sends again a write whose answer was lost. */
+  /** Keeps the connection until the answer has left. A client sends again a write whose answer was lost. */
   owe(answer: Response | Promise<Response>): Response | Promise<Response> {
     if (answer instanceof Promise) {
       this.#owedCount++;
@@ -244,7 +251,7 @@ class HttpConnection extends TrackedConnection<ServedSocket> {
   }
 
   override isOwedAnAnswer(): boolean {
-    return this.isKnown && this.#owedCount > 0;
+    return this.isKnown && (this.#owedCount > 0 || performance.now() < this.#answeredMs + LEAVING_MS);
   }
 
   override isStranger(): boolean {
