@@ -7,6 +7,7 @@ import { concat } from "@std/bytes";
 import { DeafClients, listOf } from "../tests/chaos/deaf_clients.ts";
 import { PING_FRAME, PREFACE, requestFrames, resetFrame } from "../tests/chaos/http2_frames.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
+import { writeAll } from "./floor/bytes.ts";
 
 /** A node without tokens takes whoever comes through a proxy for a stranger. */
 const STRANGER = { forwarded: "for=x" };
@@ -36,12 +37,10 @@ async function sendWave(port: number, count: number, bytes: Uint8Array): Promise
   while (connections.length < count) connections.push(stack.use(await Deno.connect({ port })));
   await sleep(GATHER_MS);
   // The node may close them.
-  for (const connection of connections) void Promise.allSettled([send(connection, bytes), drain(connection)]);
+  for (const connection of connections) {
+    void Promise.allSettled([writeAll(connection, bytes), drain(connection)]);
+  }
   await sleep(WAVE_MS);
-}
-
-async function send(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {
-  for (let sent = 0; sent < bytes.length;) sent += await connection.write(bytes.subarray(sent));
 }
 
 const SINK = new Uint8Array(64 * 1024);

@@ -12,6 +12,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 import { FLOODS } from "./http_flooder.ts";
+import { repeat } from "./repetition.ts";
 import { standstillsIn } from "./watched_node.ts";
 
 const WRITE_EVERY_MS = 10;
@@ -37,29 +38,17 @@ async function measure(
   const flooder = new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", `${import.meta.dirname}/http_flooder.ts`, name, `${httpPort}`, connections],
   }).spawn();
-  const [puts, sets] = await Promise.all([
-    writeFor(seconds, () => client.put("a", "b")),
-    writeFor(seconds, () => kv.set(["a"], 1)),
-    sleep(seconds * 1_000).then(() => flooder.kill()),
-  ]);
+  const endPuts = repeat(WRITE_EVERY_MS, () => client.put("a", "b"));
+  const endSets = repeat(WRITE_EVERY_MS, () => kv.set(["a"], 1));
+  await sleep(seconds * 1_000);
+  flooder.kill();
+  const [puts, sets] = await Promise.all([endPuts(), endSets()]);
   const turnMs = Math.max(
     0,
     ...standstillsIn(leader.log, fromMs, Date.now()).map(({ workedMs }) => workedMs),
   );
   return `${await term() - termBefore} elections, longest turn ${turnMs.toFixed(0)} ms, ` +
     `${leader.memoryMb("VmHWM").toFixed(0)} MB; puts: ${puts}; sets over HTTP: ${sets}`;
-}
-
-async function writeFor(seconds: number, write: () => Promise<unknown>): Promise<string> {
-  let [done, failed, longestMs] = [0, 0, 0];
-  const endMs = performance.now() + seconds * 1_000;
-  while (performance.now() < endMs) {
-    const beganMs = performance.now();
-    await write().then(() => done++, () => failed++);
-    longestMs = Math.max(longestMs, performance.now() - beganMs);
-    await sleep(WRITE_EVERY_MS);
-  }
-  return `${done} done, ${failed} failed, longest ${longestMs.toFixed(0)} ms`;
 }
 
 if (import.meta.main) {

@@ -7,10 +7,10 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { LatencyHistogram } from "../src/bench/mod.ts";
 import { DEFAULT_LIMITS } from "../src/config/mod.ts";
 import { withCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
+import { repeat } from "./repetition.ts";
 
 const HOST = "127.0.0.1";
 /** With the watches these stay below `http_connections`, so that none is closed to make room. */
@@ -84,26 +84,6 @@ class Stranger {
 function memoryMb(pid: number, name: "VmRSS" | "VmHWM"): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Math.round(Number(new RegExp(`${name}:\\s+(\\d+)`).exec(status)?.[1]) * 1024 / 1e6);
-}
-
-/** Does something again and again. The returned function ends that, and says how it went. */
-function repeat(everyMs: number, work: () => Promise<unknown>): () => Promise<string> {
-  const latencies = new LatencyHistogram();
-  let isOver = false;
-  let failures = 0;
-  const running = (async () => {
-    while (!isOver) {
-      const begunMs = performance.now();
-      await work().then(() => latencies.add(performance.now() - begunMs), () => failures++);
-      await sleep(everyMs);
-    }
-  })();
-  return async () => {
-    isOver = true;
-    await running;
-    const [p50, p99, max] = [0.5, 0.99, 1].map((share) => latencies.percentileMs(share).toFixed(1));
-    return `${latencies.count} done, ${failures} failed; p50 ${p50} ms, p99 ${p99} ms, longest ${max} ms`;
-  };
 }
 
 async function main(requestCount: number, watchCount: number, valueBytes: number): Promise<void> {

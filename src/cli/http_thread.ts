@@ -8,7 +8,7 @@
 import { type Channel, type OpenDoor, openDoor, openDoorIn, serveDoor } from "../gateways/mod.ts";
 import { VERSION } from "../version.ts";
 import { clusterAdviceOf } from "./hints.ts";
-import { programPath } from "./self.ts";
+import { programPaths } from "./self.ts";
 
 const THREAD_NAME = "drafty-http";
 
@@ -16,7 +16,7 @@ const THREAD_NAME = "drafty-http";
 export async function startHttpThread(): Promise<OpenDoor> {
   const thread = await loadThread();
   return async (plan, node, advise) => {
-    const outcome = typeof thread === "string" ? thread : await openDoorIn(thread, plan, node);
+    const outcome = typeof thread === "string" ? thread : await openDoorIn(thread, plan, node).catch(String);
     if (typeof outcome !== "string") return outcome;
     // If the port is in use, this throws the error for that.
     const door = await openDoor(plan, node, advise);
@@ -34,9 +34,11 @@ export async function startHttpThread(): Promise<OpenDoor> {
 async function loadThread(): Promise<Worker | string> {
   // The node has given up the permission to import.
   if (import.meta.url.startsWith("http")) return "its program comes from the network; run it from a file";
-  const path = programPath();
-  if (path !== undefined && Deno.permissions.querySync({ name: "read", path }).state !== "granted") {
-    return `it may not read its own program; add ${path} to --allow-read`;
+  const unreadable = programPaths().filter((path) =>
+    Deno.permissions.querySync({ name: "read", path }).state !== "granted"
+  );
+  if (unreadable.length > 0) {
+    return `it may not read its own program; add ${unreadable.join()} to --allow-read`;
   }
   const thread = new Worker(import.meta.url, { type: "module", name: THREAD_NAME });
   const outcome = await new Promise<Worker | string>((resolve) => {

@@ -16,23 +16,21 @@ export interface PermissionsOptions {
   /** The directory above the data directories. */
   readonly storageDirectory: string;
   /** Where the thread of an HTTP port reads the program. */
-  readonly programPath?: string | undefined;
+  readonly programPaths?: readonly string[];
   /** Undefined for flags that work for every node of the configuration. */
   readonly node: number | undefined;
 }
 
 /** The flags for `deno run` with which a node can do all that this configuration asks for, and nothing else. */
 export function permissionsOf(options: PermissionsOptions): string[] {
-  const { config, configPath, storageDirectory, programPath, node } = options;
+  const { config, configPath, storageDirectory, programPaths = [], node } = options;
   const { tokensFile, tls, nodes } = config;
   const own = node === undefined ? nodes : [nodeAddress(config, node)];
   const secrets = [tokensFile, tls?.ca, tls?.cert, tls?.key].filter((path) => path !== undefined);
   const secretsOfOwn = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
+  const program = own.some(({ httpPort }) => httpPort !== undefined) ? programPaths : [];
   // The directory above is opened, too: to make a new data directory in it durable.
-  const readable = new Set([configPath, storageDirectory, ...secretsOfOwn]);
-  if (programPath !== undefined && own.some(({ httpPort }) => httpPort !== undefined)) {
-    readable.add(programPath);
-  }
+  const readable = new Set([configPath, storageDirectory, ...secretsOfOwn, ...program]);
   return [
     `--allow-net${netListOf(nodes, own)}`,
     `--allow-read=${[...readable].join(",")}`,

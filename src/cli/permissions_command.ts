@@ -8,7 +8,7 @@ import type { Arguments } from "./arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { permissionsOf } from "./node_permissions.ts";
-import { programPath } from "./self.ts";
+import { programPaths } from "./self.ts";
 import { nodeNumber } from "./values.ts";
 
 export function runPermissions(given: Arguments, io: CliIo): number {
@@ -16,13 +16,12 @@ export function runPermissions(given: Arguments, io: CliIo): number {
   if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; give drafty permissions --node N`);
   const config = loadClusterConfig(values.get("config"));
   const node = values.get("node");
-  const program = programPath();
   const flags = permissionsOf({
     config,
     configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
     storageDirectory: values.get("data") ?? config.storageDirectory,
     // No flag can name such a path. The node runs without it, and says what it lacks.
-    programPath: /[\s,]/.test(program ?? "") ? undefined : program,
+    programPaths: programPaths().filter((path) => !/[\s,]/.test(path)),
     node: node === undefined ? undefined : nodeNumber("node", node),
   });
   // A shell would take it apart.

@@ -28,9 +28,15 @@ export function selfCommand(args: readonly string[]): CommandLine {
   });
 }
 
-/** The one file of this program, or the directory of its source. Undefined if it is compiled, or from the network. */
-export function programPath(): string | undefined {
-  return Deno.build.standalone ? undefined : import.meta.filename?.replace(/src\/cli\/self\.ts$/, "");
+/**
+ * The one file of this program, or the directories of its source. Not the one above these: keys may lie there. None if it
+ * is compiled, or from the network.
+ */
+export function programPaths(): string[] {
+  const { filename } = import.meta;
+  if (Deno.build.standalone || filename === undefined) return [];
+  const root = /^(.*)src\/cli\/self\.ts$/.exec(filename)?.[1];
+  return root === undefined ? [filename] : [`${root}src`, `${root}packraft`];
 }
 
 /** What people type in this directory to run this program. Its arguments follow. */

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { AccessPolicy } from "../../src/access/mod.ts";
 import { startHttpThread } from "../../src/cli/http_thread.ts";
+import { programPaths } from "../../src/cli/self.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import type { DoorPlan, NodeBehindDoor } from "../../src/gateways/door.ts";
 import { type Channel, openDoorIn, serveDoor } from "../../src/gateways/mod.ts";
@@ -10,7 +11,7 @@ import { sharedQuestion } from "../../src/gateways/thread/shared_question.ts";
 import { ConnectionClosedError } from "../../src/node/errors.ts";
 import type { LocalConnection } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { policyOf } from "../../src/platform/deno/token_access.ts";
+import { loadSha256 } from "../../src/platform/deno/token_access.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { HOST, pause, until } from "../node/loopback.ts";
 
@@ -98,7 +99,6 @@ async function doorOf(node: NodeBehindDoor) {
   serveDoor(doorSide, undefined);
   const plan = freshPlan();
   const door = await openDoorIn(nodeSide, plan, node);
-  assert(typeof door !== "string", `${door}`);
   return {
     [Symbol.asyncDispose]: door.close,
     async statusOf(path: string, token = ""): Promise<number> {
@@ -122,14 +122,29 @@ testOnProcesses("/healthz waits for a node that hangs, and all who ask meanwhile
   assertEquals(await Promise.all(statuses), [200, 200, 200]);
 });
 
+testOnProcesses(
+  "an error in the node's figures fails that request, and not the node or the next one",
+  async () => {
+    const said: string[] = [];
+    const figures = () => said.length === 0 ? Promise.reject(new TypeError("a bug")) : NODE.figures();
+    await using door = await doorOf({ ...NODE, figures, tell: (sentence) => said.push(sentence) });
+    assertEquals([await door.statusOf("/metrics"), await door.statusOf("/metrics")], [500, 200]);
+    assertEquals(said, ["http port: answers 500: TypeError: a bug"]);
+  },
+);
+
+Deno.test("from source, the thread may read the code, and not the keys that lie beside it", () => {
+  assertEquals(programPaths().map((path) => path.split("/").at(-1)), ["src", "packraft"]);
+});
+
 testOnProcesses("a token that is taken back while the port opens does not count there", async () => {
-  const grantOf = async (name: string) => {
-    const tokenHash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(name)));
-    return { name, role: "read", scopes: "everywhere", tokenHash } as const;
-  };
-  const [access, next] = [await policyOf([await grantOf("old")]), await grantOf("new")];
+  const sha256 = await loadSha256();
+  const grantOf = (
+    name: string,
+  ) => ({ name, role: "read", scopes: "everywhere", tokenHash: sha256(name) } as const);
+  const access = new AccessPolicy({ grants: [grantOf("old")], sha256 });
   const opening = doorOf({ ...NODE, access });
-  access.replace([next]);
+  access.replace([grantOf("new")]);
   await using door = await opening;
   assertEquals([await door.statusOf("/recent", "old"), await door.statusOf("/recent", "new")], [401, 200]);
 });

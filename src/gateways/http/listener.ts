@@ -6,6 +6,7 @@
  */
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import type { ConnectionCounts } from "../../node/connection_table.ts";
+import { within } from "../../platform/deno/time_limit.ts";
 import { HttpConnections, type HttpConnectionsOptions } from "./connections.ts";
 import type { Exchange } from "./exchange.ts";
 
@@ -72,12 +73,4 @@ export class HttpListener {
     // A client that does not take its answer, or never sent its whole request, must not keep the process alive.
     this.#connections.close();
   }
-}
-
-/** Resolves when `ended` does, or after `limitMs`. */
-export async function within(limitMs: number, ended: Promise<void>): Promise<void> {
-  const late = Promise.withResolvers<void>();
-  const timer = setTimeout(late.resolve, limitMs);
-  await Promise.race([ended, late.promise]);
-  clearTimeout(timer);
 }

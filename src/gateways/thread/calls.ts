@@ -13,40 +13,52 @@ export interface Channel {
 
 type Functions = Record<string, (...args: never[]) => unknown>;
 
-/** A call, or without a name its result. A call with the number 0 wants none. */
-type Message = readonly [number: number, name: string, ...values: never[]];
+/** A call with the number 0 wants no outcome. */
+type Message =
+  | readonly [kind: "call", number: number, name: string, ...args: never[]]
+  | readonly [kind: "resolve" | "reject", number: number, outcome: never];
 
 export class Calls<Own extends Functions, Other extends Functions> {
   readonly #channel: Channel;
-  readonly #waiting = new Map<number, (...result: never[]) => void>();
+  readonly #waiting = new Map<number, Record<"resolve" | "reject", (outcome: never) => void>>();
   #count = 0;
 
-  /** @param own must not throw: that ends the process, as any uncaught error does */
   constructor(channel: Channel, own: Own) {
     this.#channel = channel;
-    channel.onmessage = async ({ data: [number, name, ...values] }: MessageEvent<Message>) => {
-      if (name === "") {
-        this.#waiting.get(number)?.(...values);
-        this.#waiting.delete(number);
+    channel.onmessage = ({ data }: MessageEvent<Message>) => {
+      if (data[0] === "call") {
+        const [, number, name, ...args] = data;
+        if (number === 0) own[name]?.(...args);
+        else void this.#answer(number, () => own[name]?.(...args));
       } else {
-        const result = own[name]?.(...values);
-        if (number !== 0) channel.postMessage([number, "", await result]);
+        const [kind, number, outcome] = data;
+        this.#waiting.get(number)?.[kind](outcome);
+        this.#waiting.delete(number);
       }
     };
   }
 
-  /** Calls without waiting. */
+  /** Calls without waiting. Nobody catches an error of that call, so it ends the process. */
   send<Name extends keyof Other>(name: Name, ...args: Parameters<Other[Name]>): void {
-    this.#channel.postMessage([0, name, ...args]);
+    this.#channel.postMessage(["call", 0, name, ...args]);
   }
 
+  /** Rejects with a copy of what the call throws. The copy has its message, and not its class. */
   ask<Name extends keyof Other>(
     name: Name,
     ...args: Parameters<Other[Name]>
   ): Promise<Awaited<ReturnType<Other[Name]>>> {
-    return new Promise((resolve) => {
-      this.#waiting.set(++this.#count, resolve);
-      this.#channel.postMessage([this.#count, name, ...args]);
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(++this.#count, { resolve, reject });
+      this.#channel.postMessage(["call", this.#count, name, ...args]);
     });
+  }
+
+  async #answer(number: number, call: () => unknown): Promise<void> {
+    try {
+      this.#channel.postMessage(["resolve", number, await call()]);
+    } catch (error) {
+      this.#channel.postMessage(["reject", number, error]);
+    }
   }
 }

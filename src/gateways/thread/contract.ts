@@ -20,12 +20,11 @@ export type NodeFunctions = Pick<NodeBehindDoor, "figures" | "recent" | "ping" |
 };
 
 export type DoorFunctions = {
-  /** Resolves to the reason if the port cannot be opened. */
   open(
     plan: DoorPlan,
     grants: readonly Grant[] | undefined,
     pem: Pem | undefined,
-  ): Promise<string | undefined>;
+  ): Promise<void>;
   replaceGrants(grants: readonly Grant[]): void;
   renew(pem: Pem): void;
   pipe(pipe: number, event: PipeEvent): void;

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { AccessPolicy } from "../../access/mod.ts";
+import { AccessPolicy, type Grant } from "../../access/mod.ts";
 import type { ClusterAdviser } from "../../explanation/advice.ts";
-import { policyOf } from "../../platform/deno/token_access.ts";
+import { loadSha256 } from "../../platform/deno/token_access.ts";
 import { type Door, type NodeBehindDoor, openDoor } from "../door.ts";
 import { Calls, type Channel } from "./calls.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
@@ -23,21 +23,17 @@ export function serveDoor(channel: Channel, advise: ClusterAdviser | undefined):
     async open(plan, grants, pem) {
       access = policyOf(grants);
       certificate = pem && new CopiedCertificate(pem);
-      try {
-        door = await openDoor(
-          plan,
-          { ...nodeBehind(calls, pipes), certificate, access: await access },
-          advise,
-        );
-      } catch (error) {
-        return `${error}`;
-      }
+      door = await openDoor(plan, { ...nodeBehind(calls, pipes), certificate, access: await access }, advise);
     },
     replaceGrants: async (grants) => (await access)?.replace(grants),
     renew: (pem) => certificate?.renew(pem),
     pipe: pipes.handle,
     close: async () => await door?.close(),
   });
+}
+
+async function policyOf(grants: readonly Grant[] | undefined): Promise<AccessPolicy> {
+  return new AccessPolicy(grants && { grants, sha256: await loadSha256() });
 }
 
 function nodeBehind(

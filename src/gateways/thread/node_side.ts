@@ -7,8 +7,8 @@
  *
  * @module
  */
+import { within } from "../../platform/deno/time_limit.ts";
 import type { Door, DoorPlan, NodeBehindDoor } from "../door.ts";
-import { within } from "../http/listener.ts";
 import { Calls, type Channel } from "./calls.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
@@ -17,7 +17,7 @@ import { Pipes } from "./pipes.ts";
 const CLOSE_LIMIT_MS = 3_000;
 
 /**
- * Resolves to the open door, or to the reason why there is none.
+ * Rejects if the port cannot be opened.
  *
  * @param thread leads to a thread that has called `serveDoor`
  */
@@ -25,7 +25,7 @@ export async function openDoorIn(
   thread: Channel,
   plan: DoorPlan,
   node: NodeBehindDoor,
-): Promise<Door | string> {
+): Promise<Door> {
   const { access, certificate } = node;
   const pipes: Pipes = new Pipes((pipe, event) => calls.send("pipe", pipe, event));
   const calls = new Calls<NodeFunctions, DoorFunctions>(thread, {
@@ -42,9 +42,9 @@ export async function openDoorIn(
   });
   access.onChange(() => calls.send("replaceGrants", access.grants ?? []));
   certificate?.onChange(() => calls.send("renew", pemOf(certificate)));
-  const failure = await calls.ask("open", plan, access.grants, certificate && pemOf(certificate));
+  await calls.ask("open", plan, access.grants, certificate && pemOf(certificate));
   let closed: Promise<void> | undefined;
-  return failure ?? { close: () => closed ??= within(CLOSE_LIMIT_MS, calls.ask("close")) };
+  return { close: () => closed ??= within(CLOSE_LIMIT_MS, calls.ask("close")) };
 }
 
 function pemOf({ cert, key }: Pem): Pem {

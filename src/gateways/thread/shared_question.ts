@@ -24,10 +24,9 @@ export function sharedQuestion<Answer>(
           ),
         );
       }, limitMs);
-      void ask().then((answer) => {
+      void ask().finally(() => {
         clearTimeout(timer);
         shared = undefined;
-        resolve(answer);
-      });
+      }).then(resolve, reject);
     });
 }

@@ -7,6 +7,7 @@
  */
 import { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../../node/mod.ts";
 import { type LogFormat, logLine } from "./log_formats.ts";
+import { within } from "./time_limit.ts";
 
 const MAX_WAITING_LINES = 4_096;
 
@@ -60,12 +61,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   };
   const log: LineLog = Object.assign(write, {
     level: "info" as LogLevel,
-    async written(limitMs: number): Promise<void> {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const timer = setTimeout(resolve, limitMs);
-      await Promise.race([writing, promise]);
-      clearTimeout(timer);
-    },
+    written: (limitMs: number) => within(limitMs, writing),
   });
   return log;
 }

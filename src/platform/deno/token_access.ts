@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { AccessPolicy, type Grant, parseTokenFile } from "../../access/mod.ts";
+import { AccessPolicy, parseTokenFile } from "../../access/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { Log } from "../../node/mod.ts";
 import { followFiles, readPrivateText } from "./private_files.ts";
@@ -25,8 +25,9 @@ export async function followedAccess(
   tell: Log,
 ): Promise<FollowedAccess> {
   if (path === undefined) return { access: new AccessPolicy(), stop: () => {} };
+  const sha256 = await loadSha256();
   const read = () => parseTokenFile(readPrivateText(path), path);
-  const access = await policyOf(read());
+  const access = new AccessPolicy({ grants: read(), sha256 });
   const stop = followFiles(
     [path],
     () => {
@@ -41,10 +42,8 @@ export async function followedAccess(
   return { access, stop };
 }
 
-/** Without grants, everybody may do everything. */
-export async function policyOf(grants: readonly Grant[] | undefined): Promise<AccessPolicy> {
-  if (grants === undefined) return new AccessPolicy();
+/** Loaded only where there are tokens: no command should wait for it. */
+export async function loadSha256(): Promise<(text: string) => Uint8Array> {
   const { createHash } = await import("node:crypto");
-  const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
-  return new AccessPolicy({ grants, sha256 });
+  return (text) => new Uint8Array(createHash("sha256").update(text).digest());
 }
