@@ -7,14 +7,10 @@
  *
  * @module
  */
-import { within } from "../../platform/deno/time_limit.ts";
 import type { Door, DoorPlan, NodeBehindDoor } from "../door.ts";
 import { Calls, type Channel } from "./calls.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
-
-/** Twice what a port takes at most to close. A thread that is flooded or stuck must not keep its node from ending. */
-const CLOSE_LIMIT_MS = 3_000;
 
 /**
  * Rejects if the port cannot be opened.
@@ -43,8 +39,8 @@ export async function openDoorIn(
   access.onChange(() => calls.send("replaceGrants", access.grants ?? []));
   certificate?.onChange(() => calls.send("renew", pemOf(certificate)));
   await calls.ask("open", plan, access.grants, certificate && pemOf(certificate));
-  let closed: Promise<void> | undefined;
-  return { close: () => closed ??= within(CLOSE_LIMIT_MS, calls.ask("close")) };
+  // Only the port limits this time. A flooded one may still hold answers, and their clients would write again.
+  return { close: () => calls.ask("close") };
 }
 
 function pemOf({ cert, key }: Pem): Pem {
