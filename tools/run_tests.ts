@@ -204,7 +204,7 @@ function computingFolders(): string[] {
 function testsIn(folder: string, without: readonly string[] = []): string[] {
   return [...Deno.readDirSync(folder)].flatMap(({ name, isDirectory }) =>
     isDirectory
-      ? testsIn(`${folder}/${name}`)
+      ? testsIn(`${folder}/${name}`, without)
       : name.endsWith("_test.ts") && !without.includes(name)
       ? [`${folder}/${name}`]
       : []
