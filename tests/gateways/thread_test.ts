@@ -6,6 +6,7 @@ import { programPaths } from "../../src/cli/self.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import type { DoorPlan, NodeBehindDoor } from "../../src/gateways/door.ts";
 import { type Channel, openDoorIn, serveDoor } from "../../src/gateways/mod.ts";
+import { Calls } from "../../src/gateways/thread/calls.ts";
 import { Pipes, WINDOW_BYTES } from "../../src/gateways/thread/pipes.ts";
 import { sharedQuestion } from "../../src/gateways/thread/shared_question.ts";
 import { ConnectionClosedError } from "../../src/node/errors.ts";
@@ -88,14 +89,19 @@ function freshPlan(): DoorPlan {
   return { config, node: 1, host: HOST, clientPort: 7002, httpPort, hasDatabases: false };
 }
 
-/** Opens a door with both sides in this thread. */
-async function doorOf(node: NodeBehindDoor) {
+function joinedChannels(): [Channel, Channel] {
   const leadingTo = (far: () => Channel): Channel => ({
     onmessage: null,
     postMessage: (data) => far().onmessage?.(new MessageEvent("message", { data: structuredClone(data) })),
   });
   const nodeSide: Channel = leadingTo(() => doorSide);
   const doorSide = leadingTo(() => nodeSide);
+  return [nodeSide, doorSide];
+}
+
+/** Opens a door with both sides in this thread. */
+async function doorOf(node: NodeBehindDoor) {
+  const [nodeSide, doorSide] = joinedChannels();
   serveDoor(doorSide, undefined);
   const plan = freshPlan();
   const door = await openDoorIn(nodeSide, plan, node);
@@ -130,6 +136,24 @@ testOnProcesses(
     await using door = await doorOf({ ...NODE, figures, tell: (sentence) => said.push(sentence) });
     assertEquals([await door.statusOf("/metrics"), await door.statusOf("/metrics")], [500, 200]);
     assertEquals(said, ["http port: answers 500: TypeError: a bug"]);
+  },
+);
+
+testOnProcesses(
+  "a node that stops waits for its port however long that takes, or answers would be lost",
+  async () => {
+    const [nodeSide, doorSide] = joinedChannels();
+    const answered = Promise.withResolvers<void>();
+    new Calls(doorSide, { open: () => {}, close: () => answered.promise });
+    const door = await openDoorIn(nodeSide, freshPlan(), NODE);
+    const { setTimeout } = globalThis;
+    // Any time limit is over at once.
+    Object.assign(globalThis, { setTimeout: (run: () => void) => setTimeout(run, 0) });
+    const closed = door.close().then(() => "closed");
+    Object.assign(globalThis, { setTimeout });
+    assertEquals(await Promise.race([closed, pause(10).then(() => "waits")]), "waits");
+    answered.resolve();
+    assertEquals(await closed, "closed");
   },
 );
 

@@ -1,5 +1,7 @@
 import { assertEquals } from "@std/assert";
+import { tokenText } from "../../../src/access/mod.ts";
 import { followFiles } from "../../../src/platform/deno/private_files.ts";
+import { followedAccess } from "../../../src/platform/deno/token_access.ts";
 import { testOnLoopback, until } from "../../node/loopback.ts";
 
 testOnLoopback(
@@ -18,3 +20,19 @@ testOnLoopback(
     assertEquals(told, ["Too many open files"]);
   },
 );
+
+testOnLoopback("a token that is taken back while the node starts does not count", async () => {
+  using stack = new DisposableStack();
+  const tokensFile = stack.adopt(Deno.makeTempFileSync({ prefix: "drafty-" }), Deno.removeSync);
+  const grantOnly = (name: string) =>
+    Deno.writeTextFileSync(
+      tokensFile,
+      tokenText({ name, role: "read", tokenHash: undefined, scope: undefined }),
+    );
+  grantOnly("old");
+  const starting = followedAccess({ tokensFile }, () => {});
+  grantOnly("newer");
+  const { access, stop } = await starting;
+  stack.defer(stop);
+  assertEquals(access.grants?.map(({ name }) => name), ["newer"]);
+});
