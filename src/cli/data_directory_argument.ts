@@ -4,7 +4,7 @@
  * @module
  */
 import { nameOfDirectory } from "../platform/deno/mod.ts";
-import { FileSystemError } from "../storage/file_system.ts";
+import { FileSystemError, SHORTAGE_REMEDIES } from "../storage/file_system.ts";
 import type { Arguments } from "./arguments.ts";
 import type { Run } from "./command.ts";
 import { CommandError, UsageError } from "./errors.ts";
@@ -84,7 +84,9 @@ function refusalOf(error: FileSystemError, path: string): CommandError {
         `data directory ${path}: ${error.detail}: check the path and the links in it`,
       );
     case "noSpace":
-      return new CommandError("noSpace", `${error.message}: free some space, and try again`);
+    case "noDescriptor":
+    case "fileTooLarge":
+      return new CommandError("noSpace", `${error.message}: ${SHORTAGE_REMEDIES[error.code]}, and try again`);
     case "io":
       return new CommandError("diskFailed", `${error.message}: check the disk`);
     default:

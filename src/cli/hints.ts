@@ -18,7 +18,12 @@ import type {
   IdentityError,
   StorageIoError,
 } from "../storage/errors.ts";
-import type { FileSystemErrorCode } from "../storage/file_system.ts";
+import {
+  type FileSystemErrorCode,
+  isShortage,
+  type Shortage,
+  SHORTAGE_REMEDIES,
+} from "../storage/file_system.ts";
 
 /** The errors that have a hint. Their codes tell them apart. */
 type HintedError =
@@ -60,7 +65,9 @@ export function hintOf(error: DraftyError): string | undefined {
         `${hinted.directory}" shows all of it; without a backup, "drafty recover ${hinted.directory}" goes on from what ` +
         "can be read";
     case "diskFailed":
-      return DISK_HINTS[hinted.problem];
+      return isShortage(hinted.problem)
+        ? `${SHORTAGE_REMEDIES[hinted.problem]}, then restart the node`
+        : DISK_HINTS[hinted.problem];
     case "unfinishedRecovery":
       return `drafty recover ${hinted.path}`;
     case "forgottenPromises":
@@ -90,12 +97,11 @@ export function hintOf(error: DraftyError): string | undefined {
   }
 }
 
-const DISK_HINTS: Readonly<Record<FileSystemErrorCode, string>> = {
+const DISK_HINTS: Readonly<Record<Exclude<FileSystemErrorCode, Shortage>, string>> = {
   notFound: "something removed it while the node ran; restart the node",
   exists: "something else made it while the node ran; restart the node",
   denied: "give the user that runs the node read and write access",
   badPath: "check the path and the links in it, then restart the node",
-  noSpace: "free some space, then restart the node",
   locked: "stop the process that holds it",
   io: "check the disk, then restart the node",
 };

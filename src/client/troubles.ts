@@ -54,7 +54,7 @@ export class Troubles {
     }
     if (kinds.has("noSpace")) {
       return new NoSpaceError(
-        `the disk is full ${after}: nothing was changed; make room on the leader's disk`,
+        `the disk is full ${after}: nothing was changed; the leader's log says how to make room`,
       );
     }
     if (kinds.has("noLeader")) {

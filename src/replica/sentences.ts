@@ -234,8 +234,8 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `finds its snapshot damaged, and takes another to send; check its disk: ${event.reason}`;
     case "diskFull":
       return event.detail === undefined
-        ? "has room on its disk again, and takes writes"
-        : `has no room on its disk, and refuses writes until there is: ${event.detail}`;
+        ? "has room to write again, and takes writes"
+        : `has no room to write, and refuses writes until there is: ${event.detail}`;
     case "rejoinAsks":
       return `${whyRejoining(event.recall)}; it asks all others, and waits for ${nodeList(event.silent)}`;
     case "rejoined":

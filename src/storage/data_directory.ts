@@ -26,7 +26,7 @@ import type {
   SnapshotWriter,
 } from "./durable_storage.ts";
 import { DataDirectoryError, StorageFullError, StorageIoError } from "./errors.ts";
-import { type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
+import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot_files.ts";
 import { WriteAheadLog } from "./write_ahead_log.ts";
@@ -221,7 +221,7 @@ function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
  */
 export function directoryErrorOf(error: unknown, path: string): unknown {
   if (!(error instanceof FileSystemError)) return error;
-  if (error.code === "io" || error.code === "noSpace") return new StorageIoError(error);
+  if (error.code === "io" || isShortage(error.code)) return new StorageIoError(error);
   if (error.operation === "makeDirectory" && error.code === "exists") {
     return new DataDirectoryError(
       path,

@@ -6,7 +6,7 @@
  * @module
  */
 import { StorageFullError, StorageIoError } from "./errors.ts";
-import { type AppendFile, FileSystemError } from "./file_system.ts";
+import { type AppendFile, FileSystemError, isShortage } from "./file_system.ts";
 
 export class DiskGuard {
   #failure: Error | undefined;
@@ -46,9 +46,9 @@ export class DiskGuard {
 
   /** Returns the error to throw for a failure of operations that `undo` takes back. */
   failUnlessUndone(error: unknown, undo: () => void): Error {
-    if (!(error instanceof FileSystemError) || error.code !== "noSpace") return this.fail(error);
+    if (!(error instanceof FileSystemError) || !isShortage(error.code)) return this.fail(error);
     this.attempt(undo);
-    return new StorageFullError(error);
+    return new StorageFullError(error, error.code);
   }
 
   /** Removes a file that nothing depends on: only a failing disk is an error, all else is tried again some day. */

@@ -5,7 +5,12 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
-import type { FileSystemError, FileSystemErrorCode } from "./file_system.ts";
+import {
+  type FileSystemError,
+  type FileSystemErrorCode,
+  type Shortage,
+  SHORTAGE_REMEDIES,
+} from "./file_system.ts";
 
 export type StorageErrorCode =
   | DirectoryErrorCode
@@ -103,8 +108,10 @@ export class StorageFullError extends StorageError {
   override readonly fault = "machine";
   readonly path: string;
 
-  constructor(cause: FileSystemError) {
-    super(`${cause.message}: free some space: writes go on as soon as there is room`, { cause });
+  constructor(cause: FileSystemError, shortage: Shortage = "noSpace") {
+    super(`${cause.message}: ${SHORTAGE_REMEDIES[shortage]}: writes go on as soon as there is room`, {
+      cause,
+    });
     this.path = cause.path;
   }
 }

@@ -9,6 +9,19 @@
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
 
+/** What a node can lack for a time, and what ends that. */
+export const SHORTAGE_REMEDIES = {
+  noSpace: "free some space",
+  noDescriptor: "raise the limit for open files (ulimit -n)",
+  fileTooLarge: "raise the limit for the size of files (ulimit -f)",
+} as const;
+
+export type Shortage = keyof typeof SHORTAGE_REMEDIES;
+
+export function isShortage(code: FileSystemErrorCode): code is Shortage {
+  return code in SHORTAGE_REMEDIES;
+}
+
 /** What went wrong, in the operating system's words where there are any. */
 export type FileSystemErrorCode =
   | "notFound"
@@ -16,7 +29,7 @@ export type FileSystemErrorCode =
   | "denied"
   /** Nobody can use this path, whatever the rights and the disk: a loop of links, a name that is too long. */
   | "badPath"
-  | "noSpace"
+  | Shortage
   | "locked"
   | "io";
 

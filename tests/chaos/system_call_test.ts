@@ -148,13 +148,13 @@ testOnProcesses("a node on a full file system goes on by itself once there is sp
     await node.start();
   }
   // Its disk takes a part of a batch, then nothing: a real short write. The other two go on.
-  for (let count = 0; node.countLogged(/has no room on its disk/) === 0; count++) {
+  for (let count = 0; node.countLogged(/has no room to write/) === 0; count++) {
     acknowledged.push(await put(client, `${count} ${"x".repeat(1_500)}`));
     assertLess(count, 10_000);
   }
   acknowledged.push(await put(client, "without room on node 3"));
   await full.resize(TMPFS_BYTES * 64);
-  await eventually("node 3 to have room", 5_000, () => node.countLogged(/has room on its disk again/) === 1);
+  await eventually("node 3 to have room", 5_000, () => node.countLogged(/has room to write again/) === 1);
   acknowledged.push(await put(client, "there is space again"));
   const applied = await cluster.waitForEqualApplied();
   assertEquals(await cluster.terminateAll(), [0, 0, 0]);

@@ -36,6 +36,7 @@ Deno.test("an error of a lower layer says what is wrong, and the command line ad
       6,
       "free some space, then restart the node",
     ],
+    [new StorageIoError(new FileSystemError("noDescriptor", "open", "data/2", "EMFILE")), 6, "ulimit -n"],
     [new IdentityError("node 2 runs elsewhere too", "runsElsewhere"), 7, "stop one of the two"],
     [new DivergedError({ kind: "diverged", node: 2, index: 9 }), 5, "away, and keep it"],
     [DISPUTED, 5, "keep them all"],

@@ -159,7 +159,7 @@ signalTest("a node whose files may not grow refuses writes, and lives on", isAll
     () => client.put("too much", new Uint8Array(600_000), { timeoutMs: 1_000 }),
     OutcomeUnknownError,
   );
-  await node.until(/has no room on its disk/);
+  await node.until(/has no room to write.*\(ulimit -f\)/);
   assertEquals((await client.get("key 0"))?.length, value.length);
   await node.signal("SIGTERM");
   assertEquals(await node.ended(), 0, node.said);

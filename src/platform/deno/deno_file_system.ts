@@ -32,9 +32,8 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
   ENAMETOOLONG: "badPath",
   ENOSPC: "noSpace",
   EDQUOT: "noSpace",
-  // There is no room for another open file. Like a full disk, this passes.
-  EMFILE: "noSpace",
-  ENFILE: "noSpace",
+  EMFILE: "noDescriptor",
+  ENFILE: "noDescriptor",
 };
 /**
  * Deno gives this error no `code`, only its number in the message: EFBIG on Linux and macOS, the limit for a file's
@@ -338,7 +337,7 @@ function attempt<T>(operation: string, path: string, run: () => T): T {
     const ourCode = isDenied(error)
       ? "denied"
       : FILE_TOO_LARGE.test(message)
-      ? "noSpace"
+      ? "fileTooLarge"
       : CODES[code ?? ""] ?? "io";
     // Deno adds the call and the path to the words of the system, and FileSystemError has both already.
     throw new FileSystemError(ourCode, operation, path, message.replace(/ \(os error \d+\).*$/s, ""));

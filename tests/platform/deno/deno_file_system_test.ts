@@ -241,13 +241,13 @@ test("every failure of the system is a FileSystemError with a code", (temp) => {
   assertEquals(error.message, `read ${temp}/nothing: No such file or directory`);
 });
 
-test("a process that may open no more files has no room, as on a full disk: it passes", () => {
+test("a process that may open no more files lacks a descriptor, and not space", () => {
   const open = Deno.openSync;
   try {
     Deno.openSync = () => {
       throw Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
     };
-    assertEquals(codeOf(() => fileSystem.openAppend("log", { create: true })), "noSpace");
+    assertEquals(codeOf(() => fileSystem.openAppend("log", { create: true })), "noDescriptor");
   } finally {
     Deno.openSync = open;
   }
@@ -268,6 +268,7 @@ test("wherever descriptors run out while a segment or a snapshot is begun, the l
       takeSnapshot(storage, { ...NOTHING, log: [entry(1, 1, 2_000)] }, 1);
     } catch (error) {
       if (!(error instanceof StorageFullError)) throw error;
+      assertMatch(error.message, /Too many open files: raise the limit for open files/);
     } finally {
       Deno.openSync = openSync;
     }
