@@ -111,8 +111,9 @@ function launcher(deno: string, flags: readonly string[]): string {
     // A node serves on though it writes to a terminal in the background, after `stty tostop`. Commands of the client obey it.
     `case "$1" in --*) trap '' TTOU ;; esac`,
     `D='${deno}'`,
-    `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."*) ;; ` +
-    `*) fail 'it needs Deno 2, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
+    // From 2.2 on Deno can parse the program, which then says itself what it needs.
+    `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."[2-9].* | "deno 2."??.*) ;; ` +
+    `*) fail 'it needs Deno 2.8 or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
     `exec "$D" ${flags.join(" ")} "$0" "$@"`,
   ].join("; ");
 }

@@ -9,7 +9,7 @@ import type { ConfigErrorCode } from "../config/errors.ts";
 import { withoutTokens } from "../config/secrets.ts";
 import type { MachineErrorCode } from "../machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
-import type { CredentialsErrorCode, ListenErrorCode } from "../platform/deno/mod.ts";
+import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../platform/deno/mod.ts";
 import type { ReplicaErrorCode } from "../replica/mod.ts";
 import type { StorageErrorCode } from "../storage/errors.ts";
 import { hintOf } from "./hints.ts";
@@ -68,6 +68,7 @@ type ErrorCode =
   | CommandErrorCode
   | ConfigErrorCode
   | CredentialsErrorCode
+  | DenoVersionError["code"]
   | ListenErrorCode
   | MachineErrorCode
   | NodeErrorCode
@@ -145,7 +146,9 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   badAnswer: "internal",
   brokenMachine: "internal",
   internal: "internal",
+  // Deno cannot run the program.
   missingPermission: "internal",
+  outdatedDeno: "internal",
 };
 
 /** A command could not do its work. The message says what helps. */

@@ -5,6 +5,7 @@
  * @module
  */
 import { listOf } from "../explanation/phrases.ts";
+import { requireDenoVersion } from "../platform/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
 import { isGiven, parseArguments } from "./arguments.ts";
 import { CLIENT_COMMANDS } from "./client_commands.ts";
@@ -57,6 +58,7 @@ async function run(args: readonly string[], io: CliIo): Promise<number> {
     case "status": // like `explain` it is about the whole cluster, so people look for it here
       return await run(["client", ...args], io);
   }
+  requireDenoVersion();
   const isNode = first.startsWith("-");
   if (isNode) refuseBeforeCommand(args);
   const command = isNode ? NODE_COMMAND : await topCommandNamed(first);

@@ -14,7 +14,12 @@ import {
   requireOptions,
   type RunningNode,
 } from "../node/mod.ts";
-import { followedAccess, lineLog, startNode as startBareNode } from "../platform/deno/mod.ts";
+import {
+  followedAccess,
+  lineLog,
+  requireDenoVersion,
+  startNode as startBareNode,
+} from "../platform/deno/mod.ts";
 import { nameOf } from "../client/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
 import type { AccessPolicy } from "../access/mod.ts";
@@ -42,7 +47,7 @@ export interface ServingOptions extends NodeOptions {
  * Starts a node on this machine: recovers its log, then listens.
  *
  * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
- * corruption, for a port that is in use, and for a cluster that refuses the client of `join`
+ * corruption, for a port that is in use, for an outdated Deno, and for a cluster that refuses the client of `join`
  */
 export function startNode(options: ServingOptions): Promise<RunningNode> {
   return startNodeWith(() => Promise.resolve(openDoor), options);
@@ -50,6 +55,7 @@ export function startNode(options: ServingOptions): Promise<RunningNode> {
 
 /** The same, with another way to open the HTTP port. */
 export async function startNodeWith(prepare: PrepareDoor, options: ServingOptions): Promise<RunningNode> {
+  requireDenoVersion();
   requireOptions("startNode", options, ["config", "node", "dataDirectory", "levels", "join", "log"]);
   try {
     return await startWithAccess(prepare, options, harmlessLog(options.log ?? lineLog()));

@@ -17,6 +17,7 @@ export { type LineLog, lineLog } from "./line_log.ts";
 export type { LogFormat } from "./log_formats.ts";
 export { followFiles, readPrivateText, replacePrivateText } from "./private_files.ts";
 export { followedAccess } from "./token_access.ts";
+export { type DenoVersionError, requireDenoVersion } from "./deno_version.ts";
 export { machineBytes } from "./host_facts.ts";
 export { isAddress } from "./host_names.ts";
 export { DenoFileSystem } from "./deno_file_system.ts";

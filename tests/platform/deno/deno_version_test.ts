@@ -1,0 +1,30 @@
+import { assertEquals, assertThrows } from "@std/assert";
+import { DenoVersionError, requireDenoVersion } from "../../../src/platform/deno/deno_version.ts";
+import { testOnProcesses } from "../../chaos/registration.ts";
+
+Deno.test("a Deno on which nodes fail is refused by its number, and later ones are not", () => {
+  for (const version of ["1.46.3", "2.7.14", "2.8.3", "2.8.3+1a2b3c4"]) {
+    assertThrows(() => requireDenoVersion(version), DenoVersionError, `Deno ${version} `);
+  }
+  for (const version of ["2.8.0", "2.9.0", "2.10.0", "3.0.0-rc.1"]) requireDenoVersion(version);
+});
+
+testOnProcesses(
+  "the program and startNode() refuse an old Deno before they look at anything else",
+  async () => {
+    const importOf = (path: string) =>
+      `(await import(${JSON.stringify(import.meta.resolve(`../../../${path}`))}))`;
+    const program = `
+    Object.defineProperty(Deno, "version", { value: { deno: "2.5.7" } });
+    await ${importOf("node.ts")}.startNode({}).catch((error) => console.error(error.code));
+    Deno.exit(await ${importOf("src/cli/main.ts")}.main(["--node", "x"], ${
+      importOf("src/cli/io.ts")
+    }.processIo()));`;
+    const { code, stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", "--quiet", program] })
+      .output();
+    assertEquals(
+      [code, new TextDecoder().decode(stderr)],
+      [70, "outdatedDeno\ndrafty: Deno 2.5.7 is too old: drafty needs 2.8 or later; upgrade Deno\n"],
+    );
+  },
+);
