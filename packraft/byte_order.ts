@@ -28,7 +28,7 @@ export function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
 export function afterAllWith(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
-  const bytes = prefix.slice(0, length);
+  const bytes = new Uint8Array(prefix.subarray(0, length)); // not slice(): that of a Buffer shares its memory
   if (length > 0) bytes[length - 1] = (bytes[length - 1] ?? 0) + 1;
   return bytes;
 }

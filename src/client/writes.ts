@@ -86,7 +86,7 @@ export class Writer {
     this.caller = caller;
     this.isIdChosen = clientId !== undefined;
     this.#chance = chance;
-    this.window = new WriteWindow(clientId?.slice() ?? chance.randomBytes(CLIENT_ID_BYTES));
+    this.window = new WriteWindow(new Uint8Array(clientId ?? chance.randomBytes(CLIENT_ID_BYTES)));
   }
 
   /** Later writes get a new client id. */

@@ -196,7 +196,7 @@ class TupleReader {
   }
 
   #take(count: number): Uint8Array {
-    const bytes = this.#bytes.slice(this.#at, this.#at + count);
+    const bytes = new Uint8Array(this.#bytes.subarray(this.#at, this.#at + count)); // a copy, also of a Buffer
     if (bytes.length < count) throw this.#broken("a part is cut short");
     this.#at += count;
     return bytes;

@@ -89,7 +89,7 @@ export class V8Input {
   /** The next `count` bytes, as a copy. */
   raw(count: number): Uint8Array<ArrayBuffer> {
     const start = this.#skip(count);
-    return this.#bytes.slice(start, start + count) as Uint8Array<ArrayBuffer>;
+    return new Uint8Array(this.#bytes.subarray(start, start + count)); // a copy, also of a Buffer
   }
 
   /** The number that follows `tag`, which has been read; undefined if `tag` begins no number. */

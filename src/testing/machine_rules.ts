@@ -406,7 +406,7 @@ function newsOf(subscription: Subscription, keep = (news: Uint8Array) => news): 
 
 /** Beside news that was kept as it came, this shows a machine that uses one buffer for all. */
 function copyOf(bytes: Uint8Array): Uint8Array {
-  return bytes.slice();
+  return new Uint8Array(bytes); // not slice(): that of a Buffer shares its memory
 }
 
 function restOf(walk: Iterator<Uint8Array>): Uint8Array[] {

@@ -2,6 +2,7 @@
  * Tuple keys, beside those of Deno KV itself.
  */
 import { assertEquals, assertThrows } from "@std/assert";
+import { Buffer } from "node:buffer";
 import fc from "fast-check";
 import { decodeTupleKey, encodeTupleKey, type KeyPart, prefixRangeOf } from "../../src/encodings/mod.ts";
 import { denoKvTest } from "./deno_kv.ts";
@@ -85,4 +86,10 @@ denoKvTest("any keys have the bytes and the order that Deno KV gives them", asyn
     theirs.push(Uint8Array.fromBase64(list.cursor, { alphabet: "base64url" }).toHex());
   }
   assertEquals(theirs, [...new Set(keys.map((parts) => encodeTupleKey(parts).toHex()))].sort());
+});
+
+Deno.test("a key in a Buffer is read as from other bytes, and stays as it is", () => {
+  const key = ["a", 42, -5n, Uint8Array.of(1, 2)];
+  const buffer = Buffer.from(encodeTupleKey(key));
+  assertEquals([decodeTupleKey(buffer), decodeTupleKey(buffer)], [key, key]);
 });

@@ -137,3 +137,8 @@ Deno.test("what is nested as deeply as it may be can be read", () => {
 Deno.test("an object of Deno is named as such, and not as damage", () => {
   assertThrows(() => decodeV8(Uint8Array.of(0xff, 15, 0x5c)), TypeError, "only Deno.openKv can read it");
 });
+
+Deno.test("a value in a Buffer is read as from other bytes", () => {
+  const value = Uint8Array.of(1, 2, 3);
+  assertEquals(decodeV8(Buffer.from(encodeV8(value))), value);
+});
