@@ -4,6 +4,7 @@
  * @module
  */
 import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { genuineCertificate } from "../../packraft/mod.ts";
 import { PermissionError, RequestError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
@@ -47,8 +48,10 @@ export async function connectSocket(
       socket.on("error", reject);
       socket.once("close", () => reject(new Error("the connection was closed")));
     });
+    if (tls !== undefined) await requireNode(socket as TLSSocket, tls);
     return new SocketStream(socket);
   } catch (error) {
+    socket.destroy();
     if (tls !== undefined && isOpen && codeOf(error) === "ECONNRESET") {
       throw new HandshakeError("it ended the TLS handshake: does it use TLS?", { cause: error });
     }
@@ -66,11 +69,10 @@ async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
   return connect({ host, port, noDelay: true });
 }
 
-/** The name in the certificate counts, and not the address: nodes move. */
 async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck): Promise<Socket> {
   const { connect } = await import("node:tls");
-  const { X509Certificate } = await import("node:crypto");
   const { ca, cert, key } = check.options;
+  await requireCertificateChecks(ca);
   if (cert !== undefined && key !== undefined) await requirePair(cert, key);
   const socket = connect({
     host,
@@ -79,17 +81,40 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     cert,
     key,
     minVersion: "TLSv1.3",
-    // Said, because NODE_TLS_REJECT_UNAUTHORIZED=0, set for some proxy, would switch off the check below too.
+    // Said, because NODE_TLS_REJECT_UNAUTHORIZED=0, set for some proxy, would switch it off.
     rejectUnauthorized: true,
-    checkServerIdentity(_host, { raw, subjectaltname, valid_from, valid_to }) {
-      // The runtime has checked the certificate already, but Deno lets forged ones through.
-      const genuine = genuineCertificate((from) => new X509Certificate(from), raw, ca);
-      const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
-      const problem = genuine !== undefined && isInTime ? check.problemOf(subjectaltname) : NOT_VALID;
-      return problem === undefined ? undefined : new Error(problem);
-    },
+    // The name in the certificate counts, and not the address: nodes move.
+    checkServerIdentity: () => undefined,
   });
   return socket.setNoDelay(true);
+}
+
+/**
+ * Throws unless the server is a node of the cluster. This cannot be left to `checkServerIdentity`: Bun 1.3.0 and
+ * Deno 2.6 go on whatever that says, and the token would reach anybody who has a certificate of the same authority.
+ */
+async function requireNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
+  const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
+  const { X509Certificate } = await import("node:crypto");
+  // The runtime has checked the certificate already, but Deno lets forged ones through.
+  const genuine = genuineCertificate((from) => new X509Certificate(from), raw, check.options.ca);
+  const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
+  const problem = genuine !== undefined && isInTime ? check.problemOf(subjectaltname) : NOT_VALID;
+  if (problem !== undefined) throw new Error(problem);
+}
+
+/** Else an old runtime would call every certificate forged. */
+async function requireCertificateChecks(ca: string): Promise<void> {
+  const { X509Certificate } = await import("node:crypto");
+  try {
+    const authority = new X509Certificate(ca);
+    authority.verify(authority.publicKey);
+  } catch (error) {
+    if (X509Certificate !== undefined && codeOf(error) !== "ERR_NOT_IMPLEMENTED") return;
+    throw new RequestError(
+      "tls is set, and this runtime cannot check certificates; use Deno 2.8, Bun 1.2, Node 20 or later ones",
+    );
+  }
 }
 
 /** Else each handshake would fail, and the error would send people to look at nodes that are well. */
