@@ -9,9 +9,12 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { makeNpmPackage } from "../../tools/npm_package.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { certified, CLUSTER, FOREIGN, HOME, serverOnly } from "../platform/deno/certificates.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const BUN = "bun@1.4.5";
+/** It goes on whatever `checkServerIdentity` says. */
+const OLD_BUN = "bun@1.2.0";
 /** A package that has to be fetched first may take its time. */
 const FETCH_LIMIT_MS = 120_000;
 
@@ -135,6 +138,94 @@ for (const [runtime, [program = "", ...args], problem] of RUNTIMES) {
     assertMatch(nobody.err, /^cannot reach the cluster after 5 s \(127\.0\.0\.1:1: connection refused\)/);
   }, problem);
 }
+
+/** Connects to each port, and prints whether the client would send its token there. */
+const TRUSTING = `
+  import { argv, exit } from "node:process";
+  import { tlsPlatform } from "@drafty/drafty/client";
+  setTimeout(() => exit(1), 60000); // the limit of run() ends npx only
+  const platform = tlsPlatform({ ca: ${JSON.stringify(HOME.cert)} }, "${CLUSTER}");
+  for (const port of argv.slice(2).map(Number)) {
+    const connecting = platform.connect({ host: "localhost", port }, new AbortController().signal);
+    console.log(await connecting.then((stream) => (stream.close(), "trusted"), (error) => error.message));
+  }
+  exit(0); // ${OLD_BUN} keeps the sockets that it has refused itself`;
+
+async function shakeHandsAt(listener: Deno.TlsListener): Promise<void> {
+  for await (const socket of listener) await socket.readable.pipeTo(new WritableStream()).catch(() => {});
+}
+
+const oldBunProblem = npmProblem ?? await problemOf("npx", "--yes", OLD_BUN, "--version");
+const TLS_RUNTIMES: typeof RUNTIMES = [...RUNTIMES, [OLD_BUN, ["npx", "--yes", OLD_BUN], oldBunProblem]];
+
+for (const [runtime, [program = "", ...args], problem] of TLS_RUNTIMES) {
+  testOnProcesses(`with TLS, a client in ${runtime} trusts the nodes of its cluster only`, async () => {
+    const node = { cluster: CLUSTER, node: 1 };
+    const servers = [
+      [await certified(node), /^trusted$/],
+      [await certified({ ...node, cluster: "away" }), /that of node 1 of cluster "away"/],
+      [await serverOnly({ cluster: CLUSTER, client: "web" }), /not that of a node/],
+      [await certified(node, { authority: FOREIGN }), /tls\.ca/],
+      [await certified(node, { fromDay: -5 }), /ended/],
+    ] as const;
+    const { folder } = await exampleProject();
+    await Deno.writeTextFile(`${folder}/trusting.js`, TRUSTING);
+    const listeners = servers.map(([pair]) => Deno.listenTls({ hostname: "127.0.0.1", port: 0, ...pair }));
+    const serving = listeners.map(shakeHandsAt);
+    const ports = listeners.map(({ addr }) => `${addr.port}`);
+    const { code, out, err } = await run(folder, program, ...args, "trusting.js", ...ports);
+    for (const listener of listeners) listener.close();
+    await Promise.all(serving);
+    assertEquals([code, err], [0, ""]);
+    servers.forEach(([, said], at) => assertMatch(out.split("\n")[at] ?? "", said));
+  }, problem);
+}
+
+/** What a program prints that uses `client` in Node. It must warn of nothing. */
+async function printedInNode(program: string): Promise<string> {
+  const { folder } = await exampleProject();
+  let printed = "";
+  await withCluster({ nodeCount: 1 }, async (cluster) => {
+    const whole = `
+      import { connect } from "@drafty/drafty/client";
+      const client = await connect("${addressOf(cluster)}");
+      ${program}
+      client.close();`;
+    const { code, out, err } = await run(folder, "node", "--expose-gc", "--input-type=module", "-e", whole);
+    assertEquals([code, err], [0, ""]);
+    printed = out;
+  });
+  return printed;
+}
+
+testOnProcesses("a Buffer as a prefix finds its keys, and stays as it is", async () => {
+  const program = `
+    for (const key of ["a1", "b1"]) await client.put(key, key);
+    const prefix = Buffer.from("a");
+    for await (const { text } of client.list({ prefix })) console.log(text);
+    console.log(String(prefix));`;
+  assertEquals(await printedInNode(program), "a1\na\n");
+}, npmProblem);
+
+testOnProcesses("the signal of an elected program is no garbage while it leads", async () => {
+  const program = `
+    const kept = await new Promise((resolve) => {
+      const lead = ({ signal }) => new Promise(() => resolve(new WeakRef(signal)));
+      client.elect("boss", lead, { signal: new AbortController().signal, ttlMs: 60000 });
+    });
+    await client.get("later");
+    gc();
+    console.log(kept.deref()?.aborted);`;
+  assertEquals(await printedInNode(program), "false\n");
+}, npmProblem);
+
+testOnProcesses("a client holds many locks without a warning, and loses all when it closes", async () => {
+  const program = `
+    const locks = await Promise.all(Array.from({ length: 20 }, (_, at) => client.lock("lock " + at)));
+    client.close();
+    console.log(locks.every(({ signal }) => signal.aborted));`;
+  assertEquals(await printedInNode(program), "true\n");
+}, npmProblem);
 
 testOnProcesses("values of all kinds are written and read alike in Node, Bun and Deno", async () => {
   const { folder } = await exampleProject();

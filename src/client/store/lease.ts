@@ -74,9 +74,8 @@ export class Lease implements AsyncDisposable {
     this.#trustedUntilMs = sinceMs + ttlMs * TRUSTED_PART;
     this.#isReliedOn = isReliedOn;
     this.#setAlarm();
-    calls.closed.addEventListener("abort", () => this.#lose("the client was closed"), {
-      signal: this.#over.signal,
-    });
+    const forget = calls.onClose(() => this.#lose("the client was closed"));
+    this.#over.signal.addEventListener("abort", forget);
     void this.#renew(sinceMs);
   }
 

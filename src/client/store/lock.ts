@@ -66,6 +66,8 @@ export class Lock implements AsyncDisposable {
     this.name = name;
     this.token = token;
     this.signal = eitherOf(lease.signal, stop);
+    // Keeps the signal alive. Deno before 2.8 collects a joined one that has only listeners, and they would work on.
+    lease.signal.addEventListener("abort", () => this.signal, { once: true });
     this.#lease = lease;
   }
 
