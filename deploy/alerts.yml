@@ -39,7 +39,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full: it takes no writes."
-          action: "Make room. Nothing is lost, and writes go on by themselves."
+          action: "Make room as the log of the node says: it may be a ulimit. Nothing is lost, and writes go on by themselves."
 
       - alert: DraftyDiskFillsUp
         # A snapshot needs as much as all the data, and the log may grow by as much before there is one.

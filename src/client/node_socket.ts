@@ -21,6 +21,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** The codes of errors about certificates, such as SELF_SIGNED_CERT_IN_CHAIN. */
 const CERTIFICATE_CODE = /CERT|ISSUER|SIGNATURE/;
+const CLOSED = "the connection was closed";
 const NOT_VALID = "its certificate has ended, or no authority in tls.ca has signed it";
 
 /** The server has ended the handshake. Most likely it does not use TLS. */
@@ -46,7 +47,7 @@ export async function connectSocket(
       // This listener stays, because an error without a listener ends the process. Reads and writes learn of errors by
       // themselves.
       socket.on("error", reject);
-      socket.once("close", () => reject(new Error("the connection was closed")));
+      socket.once("close", () => reject(new Error(CLOSED)));
     });
     if (tls !== undefined) await requireNode(socket as TLSSocket, tls);
     return new SocketStream(socket);
@@ -94,6 +95,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
  * Deno 2.6 go on whatever that says, and the token would reach anybody who has a certificate of the same authority.
  */
 async function requireNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
+  if (socket.destroyed) throw new Error(CLOSED); // it shows no certificate any more
   const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
   const { X509Certificate } = await import("node:crypto");
   // The runtime has checked the certificate already, but Deno lets forged ones through.
@@ -103,16 +105,16 @@ async function requireNode(socket: TLSSocket, check: ServerCheck): Promise<void>
   if (problem !== undefined) throw new Error(problem);
 }
 
-/** Else an old runtime would call every certificate forged. */
+/** Tries what the check of a server needs. Else an old runtime would call every certificate forged. */
 async function requireCertificateChecks(ca: string): Promise<void> {
   const { X509Certificate } = await import("node:crypto");
   try {
-    const authority = new X509Certificate(ca);
+    const authority = new X509Certificate(new X509Certificate(ca).raw);
     authority.verify(authority.publicKey);
   } catch (error) {
     if (X509Certificate !== undefined && codeOf(error) !== "ERR_NOT_IMPLEMENTED") return;
     throw new RequestError(
-      "tls is set, and this runtime cannot check certificates; use Deno 2.8, Bun 1.2, Node 20 or later ones",
+      "tls is set, and this runtime cannot check certificates; use Deno 2.8, Bun 1.3, Node 20 or later ones",
     );
   }
 }
