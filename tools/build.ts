@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
 
@@ -113,7 +114,7 @@ function launcher(deno: string, flags: readonly string[]): string {
     `D='${deno}'`,
     // From 2.2 on Deno can parse the program, which then says itself what it needs.
     `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."[2-9].* | "deno 2."??.*) ;; ` +
-    `*) fail 'it needs Deno 2.8 or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
+    `*) fail 'it needs Deno ${OLDEST_DENO} or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
     `exec "$D" ${flags.join(" ")} "$0" "$@"`,
   ].join("; ");
 }

@@ -5,9 +5,8 @@
  */
 import { DraftyError } from "../../../packraft/drafty_error.ts";
 
-const OLDEST = { major: 2, minor: 8 };
-/** Its `close()` leaves a socket open that is being read. A node could get rid of no stranger. */
-const KEEPS_SOCKETS = "2.8.3";
+/** Before it, `close()` does not end a write that waits. A node could not get rid of clients that never read. */
+export const OLDEST_DENO = "2.9.5";
 
 /** This Deno cannot run drafty. */
 export class DenoVersionError extends DraftyError {
@@ -16,20 +15,17 @@ export class DenoVersionError extends DraftyError {
   override readonly fault = "operator";
   readonly version: string;
 
-  constructor(version: string, problem: string) {
-    super(`Deno ${version} ${problem}; upgrade Deno`);
+  constructor(version: string) {
+    super(`Deno ${version} is too old: drafty needs ${OLDEST_DENO} or later; upgrade Deno`);
     this.version = version;
   }
 }
 
 /** Call this first: an old Deno panics at what a node asks of it, and nobody can catch that. */
 export function requireDenoVersion(version: string = Deno.version.deno): void {
-  const [release = ""] = version.split(/[-+]/);
-  const [major = 0, minor = 0] = release.split(".").map(Number);
-  if (major < OLDEST.major || (major === OLDEST.major && minor < OLDEST.minor)) {
-    throw new DenoVersionError(version, `is too old: drafty needs ${OLDEST.major}.${OLDEST.minor} or later`);
-  }
-  if (release === KEEPS_SOCKETS) {
-    throw new DenoVersionError(version, "cannot close connections, which 2.9.0 has mended");
-  }
+  if (rankOf(version) < rankOf(OLDEST_DENO)) throw new DenoVersionError(version);
+}
+
+function rankOf(version: string): number {
+  return version.split(".", 3).reduce((rank, part) => 1_000 * rank + Number.parseInt(part), 0);
 }

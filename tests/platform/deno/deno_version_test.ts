@@ -3,10 +3,10 @@ import { DenoVersionError, requireDenoVersion } from "../../../src/platform/deno
 import { testOnProcesses } from "../../chaos/registration.ts";
 
 Deno.test("a Deno on which nodes fail is refused by its number, and later ones are not", () => {
-  for (const version of ["1.46.3", "2.7.14", "2.8.3", "2.8.3+1a2b3c4"]) {
+  for (const version of ["1.46.3", "2.7.14", "2.9.4", "2.9.4+1a2b3c4"]) {
     assertThrows(() => requireDenoVersion(version), DenoVersionError, `Deno ${version} `);
   }
-  for (const version of ["2.8.0", "2.9.0", "2.10.0", "3.0.0-rc.1"]) requireDenoVersion(version);
+  for (const version of ["2.9.5", "2.9.10", "2.10.0", "3.0.0-rc.1"]) requireDenoVersion(version);
 });
 
 testOnProcesses(
@@ -24,7 +24,7 @@ testOnProcesses(
       .output();
     assertEquals(
       [code, new TextDecoder().decode(stderr)],
-      [70, "outdatedDeno\ndrafty: Deno 2.5.7 is too old: drafty needs 2.8 or later; upgrade Deno\n"],
+      [70, "outdatedDeno\ndrafty: Deno 2.5.7 is too old: drafty needs 2.9.5 or later; upgrade Deno\n"],
     );
   },
 );
