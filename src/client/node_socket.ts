@@ -109,8 +109,7 @@ async function requireNode(socket: TLSSocket, check: ServerCheck): Promise<void>
 async function requireCertificateChecks(ca: string): Promise<void> {
   const { X509Certificate } = await import("node:crypto");
   try {
-    const authority = new X509Certificate(new X509Certificate(ca).raw);
-    authority.verify(authority.publicKey);
+    void new X509Certificate(ca).raw;
   } catch (error) {
     if (X509Certificate !== undefined && codeOf(error) !== "ERR_NOT_IMPLEMENTED") return;
     throw new RequestError(
