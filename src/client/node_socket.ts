@@ -49,7 +49,7 @@ export async function connectSocket(
       socket.on("error", reject);
       socket.once("close", () => reject(new Error(CLOSED)));
     });
-    if (tls !== undefined) await requireNode(socket as TLSSocket, tls);
+    if (tls !== undefined) await requireClusterNode(socket as TLSSocket, tls);
     return new SocketStream(socket);
   } catch (error) {
     socket.destroy();
@@ -94,7 +94,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
  * Throws unless the server is a node of the cluster. This cannot be left to `checkServerIdentity`: Bun 1.3.0 and
  * Deno 2.6 go on whatever that says, and the token would reach anybody who has a certificate of the same authority.
  */
-async function requireNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
+async function requireClusterNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
   if (socket.destroyed) throw new Error(CLOSED); // it shows no certificate any more
   const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
   const { X509Certificate } = await import("node:crypto");

@@ -143,13 +143,13 @@ for (const [runtime, [program = "", ...args], problem] of RUNTIMES) {
 const TRUSTING = `
   import { argv, exit } from "node:process";
   import { tlsPlatform } from "@drafty/drafty/client";
-  setTimeout(() => exit(1), 60000); // the limit of run() ends npx only
+  setTimeout(() => exit(1), 60000).unref(); // the limit of run() ends npx only
   const platform = tlsPlatform({ ca: ${JSON.stringify(HOME.cert)} }, "${CLUSTER}");
   for (const port of argv.slice(2).map(Number)) {
     const connecting = platform.connect({ host: "localhost", port }, new AbortController().signal);
     console.log(await connecting.then((stream) => (stream.close(), "trusted"), (error) => error.message));
   }
-  exit(0); // ${OLD_BUN} keeps the sockets that it has refused itself`;
+  if ("bun@" + globalThis.Bun?.version === "${OLD_BUN}") exit(0); // it keeps the sockets that it has refused itself`;
 
 async function shakeHandsAt(listener: Deno.TlsListener): Promise<void> {
   for await (const socket of listener) await socket.readable.pipeTo(new WritableStream()).catch(() => {});
