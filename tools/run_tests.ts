@@ -4,11 +4,13 @@
  *
  * @module
  */
+import { DenoVersionError, requireDenoVersion } from "../src/platform/deno/deno_version.ts";
 import { type Job, type Outcome, runJobs } from "./test_lanes.ts";
 
 const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
+const SEEDS = { DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20") };
 /** The slowest file takes a minute, and the slowest job of many files five. */
 const FILE_LIMIT_MS = 6 * 60_000;
 const FOLDERS_LIMIT_MS = 25 * 60_000;
@@ -18,9 +20,11 @@ const LONG_SIMULATIONS = [
   "campaign_test.ts",
   "damaged_numbers_test.ts",
   "determinism_test.ts",
+  "kept_seeds_test.ts",
   "link_graphs_test.ts",
   "mutants_test.ts",
   "role_wishes_test.ts",
+  "scenario_mutants_test.ts",
   "shrink_test.ts",
   "sim_command_test.ts",
   "sim_jobs_test.ts",
@@ -31,6 +35,7 @@ const LONG_PARTS = [
   "tests/client/caller_test.ts",
   "tests/client/tls_test.ts",
   "tests/packraft/fuzz_test.ts",
+  "tests/replica/kept_memory_test.ts",
   "tests/storage/damage_test.ts",
   "tests/storage/history_test.ts",
   "tests/tidy/test_lanes_test.ts",
@@ -87,27 +92,27 @@ interface Stage {
   readonly lanes: number;
 }
 
-/** Tests that only compute share the processors. Those that wait run side by side, each file in a process of its own. */
+/** Tests that only compute run folder by folder. Those that wait run side by side, each file in a process of its own. */
 const STAGES: readonly Stage[] = [
   {
-    name: "the parts, and the simulator",
+    name: "the parts",
     jobs: [
-      testJob("the parts", [
-        "--parallel",
-        "--doc",
-        "packraft",
-        "src",
-        // Each file is named: beside several folders, Deno 2.9.6 overlooks `--ignore`, and the long ones ran all the same.
-        ...computingFolders().flatMap((folder) => testsIn(folder))
-          .filter((path) => IS_ALL || !LONG_PARTS.includes(path)),
-      ]),
-      testJob("the simulator", ["--parallel", ...testsIn("tests/sim", IS_ALL ? [] : LONG_SIMULATIONS)], {
-        DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20"),
-      }),
+      ...(IS_ALL ? [] : [groupJob("tests/sim", testsIn("tests/sim", LONG_SIMULATIONS), SEEDS)]),
+      ...computingFolders().map((folder) =>
+        groupJob(folder, testsIn(folder).filter((path) => IS_ALL || !LONG_PARTS.includes(path)))
+      ),
+      testJob("the examples in comments", ["--doc", "packraft", "src"]),
     ],
-    // Some tests of the parts wait for clocks, and the simulator uses that time. Its long runs would only slow them.
-    lanes: IS_ALL ? 1 : 2,
+    lanes: PROCESSORS + 1,
   },
+  // Some tests of the parts wait for clocks. The long simulations would slow them.
+  ...(IS_ALL
+    ? [{
+      name: "the simulator",
+      jobs: [testJob("tests/sim", ["--parallel", ...testsIn("tests/sim")], SEEDS)],
+      lanes: 1,
+    }]
+    : []),
   {
     name: "real processes",
     jobs: [
@@ -141,6 +146,13 @@ const STAGES: readonly Stage[] = [
     : []),
 ];
 
+try {
+  requireDenoVersion(); // on an older one, tests wait in vain for minutes
+} catch (error) {
+  if (!(error instanceof DenoVersionError)) throw error;
+  console.error(error.message);
+  Deno.exit(1);
+}
 const outcomes: Outcome[] = [];
 for (const { name, jobs, lanes } of STAGES) {
   console.log(`\n== ${name}`);
@@ -171,6 +183,10 @@ function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
   const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv", SEEDED];
   const limitMs = args.length === 1 ? FILE_LIMIT_MS : FOLDERS_LIMIT_MS;
   return { name, args: ["test", ...flags, ...args], limitMs, ...(env && { env }) };
+}
+
+function groupJob(name: string, paths: readonly string[], env?: Job["env"]): Job {
+  return testJob(name, ["tools/test_group.ts", "--", ...paths], env);
 }
 
 /** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */

@@ -1,76 +1,16 @@
 /**
- * The named scenarios: each holds on several seeds, and each that is about a bug fails when that bug is put back.
+ * The named scenarios: each holds on several seeds. `scenario_mutants_test.ts` shows that they can fail.
  *
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
-import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
 import { INVARIANTS } from "../../src/sim/invariants.ts";
-import type { Mutant } from "../../src/sim/mutant.ts";
 import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
-import { mutantNamed, MUTANTS } from "../../src/sim/mutants/mod.ts";
+import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { scenario, type ScenarioResult } from "../../src/sim/scenario.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 
 const SEEDS = [1, 2, 3];
-
-/** Bugs that only these tests put in. */
-const LOCAL_MUTANTS: readonly Mutant[] = [
-  {
-    name: "directory-not-synced",
-    summary: "the directory of the log is never synced",
-    origin: "etcd #6368",
-    hooks: () => ({ disk: (disk) => disk.syncDirectory = () => {} }),
-  },
-  {
-    name: "cuts-at-damage",
-    summary: "a damaged log is cut where the damage begins, as a repair tool would",
-    origin: "etcd's Repair",
-    hooks: () => ({
-      disk: (disk) => {
-        disk.flipBit = (path, offset) => {
-          const file = disk.openAppend(path, { create: false });
-          file.truncate(Math.floor(offset / SECTOR_BYTES) * SECTOR_BYTES);
-          file.sync();
-        };
-      },
-    }),
-  },
-  {
-    name: "hints-in-a-circle",
-    summary: "a node that does not lead sends its clients to its neighbour",
-    origin: "redisraft #13",
-    hooks: (node) => ({
-      answer: (request, replica) =>
-        replica.view().role === "leader" || request.type !== "PutRequest"
-          ? undefined
-          : { type: "RedirectResponse", leader: node % 5 + 1, host: "sim", clientPort: node % 5 + 1 },
-    }),
-  },
-  {
-    name: "syncs-after-all",
-    summary: "a disk that cannot be made to lie",
-    origin: "to see that lying-sync fails when nothing lies",
-    hooks: () => ({
-      disk: (disk) => Object.defineProperty(disk.faults, "lyingSync", { get: () => 0, set() {} }),
-    }),
-  },
-];
-
-/** Which bugs each scenario must fail with, beside those that the museum shows in it. */
-const SHARP: Readonly<Record<string, readonly string[]>> = {
-  "half-cluster": ["tie-wins"],
-  "restart-commits-nothing": ["restart-commits-all"],
-  "lost-appends": ["failed-replies-count"],
-  "readindex-retry-race": ["reads-without-quorum"],
-  "restart-empty-read": ["local-reads"],
-  "stopped-follower-age": ["ages-from-handling", "ages-by-a-clock-that-stops"],
-  "proxy-loop": ["hints-in-a-circle"],
-  "power-off-all": ["sync-lies"],
-  "mid-log-flip": ["cuts-at-damage"],
-  "missing-dirfsync": ["directory-not-synced"],
-  "lying-sync": ["syncs-after-all"],
-};
 
 /** The scenarios of which every list of Raft's failures should have one. */
 const REQUIRED = [
@@ -114,10 +54,10 @@ const REQUIRED = [
   "lying-sync",
 ];
 
-function run(name: string, seed: number, mutant?: Mutant): ScenarioResult {
+function run(name: string, seed: number): ScenarioResult {
   const found = scenarioNamed(name);
   assert(found !== undefined, `no scenario ${name}`);
-  return runScenario(found, seed, mutant === undefined ? {} : { mutant });
+  return runScenario(found, seed);
 }
 
 function replayOf(name: string, seed: number): string {
@@ -128,21 +68,6 @@ for (const { name } of SCENARIOS) {
   Deno.test(`scenario ${name} holds`, () => {
     for (const seed of SEEDS) {
       assertEquals(run(name, seed).failure, undefined, replayOf(name, seed));
-    }
-  });
-}
-
-const pairs = [
-  ...Object.entries(SHARP).flatMap(([name, bugs]) => bugs.map((bug) => [name, bug] as const)),
-  ...Object.entries(EXHIBITS).map(([bug, { scenario }]) => [scenario, bug] as const),
-];
-
-for (const [name, bug] of pairs) {
-  Deno.test(`scenario ${name} fails with the bug ${bug}`, () => {
-    const mutant = LOCAL_MUTANTS.find((local) => local.name === bug) ?? mutantNamed(bug);
-    assert(mutant !== undefined, `no mutant ${bug}`);
-    for (const seed of SEEDS) {
-      assertNotEquals(run(name, seed, mutant).failure, undefined, `seed ${seed} does not notice it`);
     }
   });
 }

@@ -1,0 +1,32 @@
+/** Seeds that failed once, and why. */
+import { assertEquals } from "@std/assert";
+import { runSeed } from "../../src/sim/run.ts";
+
+const KEPT_SEEDS: Readonly<Record<number, string>> = {
+  511996866: "a member registered again starts before that is committed, and ends as one that was removed",
+  1362204517: "the same with five nodes",
+  1225001141: "entries come and are replaced within one turn, and the checker heard of that too late",
+  1225008634: "an old question of one of two voters began a life that nobody could commit",
+  1225009318: "a member that is about to leave is told of its next life, and left all the same",
+  1225012043: "one late message of a stranger ended one of two voters",
+  1226007847: "a member is registered again while its old process runs, and nobody started the new one",
+  1227001523: "a segment got its name after a slow sync, and looked as if it had been put back",
+  1227003365: "a cluster is moved right after a removal, and the removed node was kept from answering",
+  1228014229: "two leaders each took a node for alive for a moment, and it ended as one that runs elsewhere",
+  1228016451: "a sync failed while a write was taken back, and the log looked as if it had been put back",
+  1229016943: "the answer to a registration is lost, and the simulated operator did not start the member",
+  1229017499: "a late question makes one of three begin anew, and the simulator took a second one away",
+  1250007187: "the same while a second one moves: the operator has to start that one at its old address",
+  1250018399:
+    "a node with a full disk went on after the cluster was moved, and the simulator took it for sound",
+  1270003974: "a leader removes itself and ends before the others know of the commit; then all are moved",
+  1280001703: "two of three begin and commit nothing, and the simulator took the third for one that can vote",
+  1280010252:
+    "one of two voters is put back to before a learner became a voter, and went on without asking that one",
+};
+
+for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
+  Deno.test(`drafty sim --seed ${seed} holds: ${story}`, () => {
+    assertEquals(runSeed({ seed: Number(seed) }).failure, undefined);
+  });
+}
