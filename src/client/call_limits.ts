@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { onAbort } from "./abort_listeners.ts";
 import { RequestError } from "./errors.ts";
 import { type CallOptions, checkedTimeout, kindOf } from "./options.ts";
 
@@ -32,14 +33,12 @@ export function unlessAborted<Result>(
 ): Promise<Result> {
   if (signal === undefined || !isSignal(signal) || signal.aborted) return call;
   return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason);
-    const isOver = () => signal.removeEventListener("abort", abort);
-    signal.addEventListener("abort", abort);
+    const forget = onAbort(signal, () => reject(signal.reason));
     call.then((result) => {
-      isOver();
+      forget();
       resolve(result);
     }, (error) => {
-      isOver();
+      forget();
       reject(error);
     });
   });

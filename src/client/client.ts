@@ -20,6 +20,7 @@ import {
   type SnapshotResponse,
   type StatusResponse,
 } from "../../packraft/mod.ts";
+import { onAbort } from "./abort_listeners.ts";
 import { expected } from "./answers.ts";
 import { unlessAborted } from "./call_limits.ts";
 import { Caller } from "./caller.ts";
@@ -366,11 +367,10 @@ export class DraftyClient {
     serverNumber?: number,
   ): AsyncGenerator<Page, void> {
     const limits = this.#caller.limits(options);
-    const abort = () => {
+    const forget = onAbort(limits.signal, () => {
       queue.end({ error: limits.signal?.reason });
       queue.cancel?.(); // the reader may never ask again, and the node would go on sending
-    };
-    limits.signal?.addEventListener("abort", abort);
+    });
     try {
       this.#caller.stream(request, limits, queue, serverNumber);
       for await (const page of queue.walk()) {
@@ -379,7 +379,7 @@ export class DraftyClient {
         yield page;
       }
     } finally {
-      limits.signal?.removeEventListener("abort", abort);
+      forget();
     }
   }
 

@@ -80,7 +80,6 @@ export class StoreCalls {
   /** Time and chance. */
   readonly platform: ClientPlatform;
   readonly #closing = new AbortController();
-  readonly #closeListeners = new Set<() => void>();
 
   /** `platform` must be that of the client. */
   constructor(client: DraftyClient, platform: ClientPlatform) {
@@ -93,12 +92,6 @@ export class StoreCalls {
     return this.client.serverCount;
   }
 
-  /** Returns how to take that back. For listeners that come in crowds: Node 20 warns of more than ten at a signal. */
-  onClose(listener: () => void): () => void {
-    this.#closeListeners.add(listener);
-    return () => this.#closeListeners.delete(listener);
-  }
-
   /** Aborted when the client is closed. */
   get closed(): AbortSignal {
     return this.#closing.signal;
@@ -107,7 +100,6 @@ export class StoreCalls {
   /** Closes the client. */
   close(): void {
     this.#closing.abort(clientClosed());
-    for (const listener of this.#closeListeners) listener();
     this.client.close();
   }
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { onAbort } from "../abort_listeners.ts";
 import { LeaseLostError, RefusedError } from "../errors.ts";
 import { type CallOptions, checkWhole, MAX_TIMEOUT_MS } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -74,7 +75,7 @@ export class Lease implements AsyncDisposable {
     this.#trustedUntilMs = sinceMs + ttlMs * TRUSTED_PART;
     this.#isReliedOn = isReliedOn;
     this.#setAlarm();
-    const forget = calls.onClose(() => this.#lose("the client was closed"));
+    const forget = onAbort(calls.closed, () => this.#lose("the client was closed"));
     this.#over.signal.addEventListener("abort", forget);
     void this.#renew(sinceMs);
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { onAbort } from "../abort_listeners.ts";
 import type { ClientPlatform } from "../platform.ts";
 
 /** Waits for `ms`, or until the signal is aborted. */
@@ -11,10 +12,10 @@ export function pause(platform: ClientPlatform, ms: number, signal?: AbortSignal
     if (signal?.aborted === true) return resolve();
     const end = () => {
       cancel();
-      signal?.removeEventListener("abort", end);
+      forget();
       resolve();
     };
     const cancel = platform.after(ms, end);
-    signal?.addEventListener("abort", end);
+    const forget = onAbort(signal, end);
   });
 }
