@@ -5,8 +5,8 @@
  */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { genuineCertificate } from "../../packraft/mod.ts";
-import { PermissionError, RequestError } from "./errors.ts";
+import { requireCertificateChecks, requireClusterNode, requirePair } from "./certificate_checks.ts";
+import { PermissionError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
 
 /** Error messages in Deno's words, so that people read the same in every runtime. */
@@ -22,7 +22,6 @@ const REASONS: Readonly<Record<string, string>> = {
 /** The codes of errors about certificates, such as SELF_SIGNED_CERT_IN_CHAIN. */
 const CERTIFICATE_CODE = /CERT|ISSUER|SIGNATURE/;
 const CLOSED = "the connection was closed";
-const NOT_VALID = "its certificate has ended, or no authority in tls.ca has signed it";
 
 /** The server has ended the handshake. Most likely it does not use TLS. */
 export class HandshakeError extends Error {
@@ -49,7 +48,10 @@ export async function connectSocket(
       socket.on("error", reject);
       socket.once("close", () => reject(new Error(CLOSED)));
     });
-    if (tls !== undefined) await requireClusterNode(socket as TLSSocket, tls);
+    if (tls !== undefined) {
+      if (socket.destroyed) throw new Error(CLOSED); // it shows no certificate any more
+      await requireClusterNode(socket as TLSSocket, tls);
+    }
     return new SocketStream(socket);
   } catch (error) {
     socket.destroy();
@@ -88,47 +90,6 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     checkServerIdentity: () => undefined,
   });
   return socket.setNoDelay(true);
-}
-
-/**
- * Throws unless the server is a node of the cluster. This cannot be left to `checkServerIdentity`: Bun 1.3.0 and
- * Deno 2.6 go on whatever that says, and the token would reach anybody who has a certificate of the same authority.
- */
-async function requireClusterNode(socket: TLSSocket, check: ServerCheck): Promise<void> {
-  if (socket.destroyed) throw new Error(CLOSED); // it shows no certificate any more
-  const { raw, subjectaltname, valid_from, valid_to } = socket.getPeerCertificate() ?? {};
-  const { X509Certificate } = await import("node:crypto");
-  // The runtime has checked the certificate already, but Deno lets forged ones through.
-  const genuine = genuineCertificate((from) => new X509Certificate(from), raw, check.options.ca);
-  const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);
-  const problem = genuine !== undefined && isInTime ? check.problemOf(subjectaltname) : NOT_VALID;
-  if (problem !== undefined) throw new Error(problem);
-}
-
-/** Tries what the check of a server needs. Else an old runtime would call every certificate forged. */
-async function requireCertificateChecks(ca: string): Promise<void> {
-  const { X509Certificate } = await import("node:crypto");
-  try {
-    void new X509Certificate(ca).raw;
-  } catch (error) {
-    if (X509Certificate !== undefined && codeOf(error) !== "ERR_NOT_IMPLEMENTED") return;
-    throw new RequestError(
-      "tls is set, and this runtime cannot check certificates; use Deno 2.8, Bun 1.3, Node 20 or later ones",
-    );
-  }
-}
-
-/** Else each handshake would fail, and the error would send people to look at nodes that are well. */
-async function requirePair(cert: string, key: string): Promise<void> {
-  const { createPrivateKey, X509Certificate } = await import("node:crypto");
-  try {
-    if (new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))) return;
-  } catch {
-    // One of them is not what it should be: the two may have changed places.
-  }
-  throw new RequestError(
-    "the client's key (tls.key) does not belong to its certificate (tls.cert); give the two that were made together",
-  );
 }
 
 class SocketStream implements ByteStream {
