@@ -48,7 +48,7 @@ export class DiskGuard {
   failUnlessUndone(error: unknown, undo: () => void): Error {
     if (!(error instanceof FileSystemError) || !isShortage(error.code)) return this.fail(error);
     this.attempt(undo);
-    return new StorageFullError(error, error.code);
+    return new StorageFullError(error);
   }
 
   /** Removes a file that nothing depends on: only a failing disk is an error, all else is tried again some day. */

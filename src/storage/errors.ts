@@ -8,7 +8,7 @@ import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import {
   type FileSystemError,
   type FileSystemErrorCode,
-  type Shortage,
+  isShortage,
   SHORTAGE_REMEDIES,
 } from "./file_system.ts";
 
@@ -108,8 +108,9 @@ export class StorageFullError extends StorageError {
   override readonly fault = "machine";
   readonly path: string;
 
-  constructor(cause: FileSystemError, shortage: Shortage = "noSpace") {
-    super(`${cause.message}: ${SHORTAGE_REMEDIES[shortage]}: writes go on as soon as there is room`, {
+  constructor(cause: FileSystemError) {
+    const remedy = SHORTAGE_REMEDIES[isShortage(cause.code) ? cause.code : "noSpace"];
+    super(`${cause.message}: ${remedy}: writes go on as soon as there is room`, {
       cause,
     });
     this.path = cause.path;

@@ -12,7 +12,7 @@ import { DraftyError } from "../../packraft/drafty_error.ts";
 /** What a node can lack for a time, and what ends that. */
 export const SHORTAGE_REMEDIES = {
   noSpace: "free some space",
-  noDescriptor: "raise the limit for open files (ulimit -n)",
+  noDescriptor: "raise the limit for open files (ulimit -n, or that of the whole system)",
   fileTooLarge: "raise the limit for the size of files (ulimit -f)",
 } as const;
 
