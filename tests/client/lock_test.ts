@@ -294,3 +294,15 @@ lockTest("who has lost the lead stands again, however its function ends", async 
   ];
   assertEquals(await one.elect("leader", async (lock) => await terms.shift()?.(lock)), "released by itself");
 });
+
+lockTest("a signal that outlives elect keeps nothing of its locks", async (_cluster, client) => {
+  const one = await client();
+  const stopping = new AbortController();
+  const lock = await one.elect("leader", (lock) => lock, { signal: stopping.signal });
+  stopping.abort();
+  assertEquals(
+    lock.signal.aborted,
+    false,
+    "the signal still reaches the lock, and so all that listens to it",
+  );
+});

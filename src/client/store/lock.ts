@@ -9,6 +9,7 @@
  */
 import { LOCK_DATABASE, type Range, type StoredPair, versionstampOf } from "../../../packraft/mod.ts";
 import { encodeTupleKey, prefixRangeOf } from "../../encodings/mod.ts";
+import { onAbort } from "../abort_listeners.ts";
 import {
   ClientError,
   HistoryGoneError,
@@ -62,12 +63,10 @@ export class Lock implements AsyncDisposable {
   readonly #lease: Lease;
 
   /** Use `store.lock()`. */
-  constructor(name: string, token: string, lease: Lease, stop?: AbortSignal) {
+  constructor(name: string, token: string, lease: Lease, signal: AbortSignal = lease.signal) {
     this.name = name;
     this.token = token;
-    this.signal = eitherOf(lease.signal, stop);
-    // Keeps the signal alive. Deno before 2.8 collects a joined one that has only listeners, and they would work on.
-    lease.signal.addEventListener("abort", () => this.signal, { once: true });
+    this.signal = signal;
     this.#lease = lease;
   }
 
@@ -126,7 +125,8 @@ export class Locks {
   ): Promise<Result> {
     for (;;) {
       const { token, lease } = await this.#win(name, options);
-      const lock = new Lock(name, token, lease, options.signal);
+      const { signal, part } = joined([lease.signal, options.signal]);
+      const lock = new Lock(name, token, lease, signal);
       try {
         const result = await lead(lock);
         lease.maybeLose();
@@ -134,6 +134,7 @@ export class Locks {
       } catch (error) {
         if (!isFrom(lock.signal, error)) throw error;
       } finally {
+        part();
         await lock.release();
       }
       options.signal?.throwIfAborted();
@@ -157,7 +158,7 @@ export class Locks {
         limit.abort(new LockBusyError(`${name} was not free for ${timeoutMs} ms${or}`));
       },
     );
-    const giveUp = eitherOf(limit.signal, signal);
+    const giveUp = signal === undefined ? limit.signal : AbortSignal.any([limit.signal, signal]);
     try {
       for (;;) {
         const turn = await this.#persistently(giveUp, () => this.#queueUp(wish, { ttlMs, signal: giveUp }));
@@ -261,8 +262,17 @@ export class Locks {
   }
 }
 
-function eitherOf(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
-  return other === undefined ? signal : AbortSignal.any([signal, other]);
+/**
+ * A signal that is aborted with any of `sources`, until `part` is called. `AbortSignal.any` does not do for a signal
+ * that the caller gets: its sources keep all its listeners for ever, and Deno before 2.8 keeps none of them.
+ */
+function joined(sources: readonly (AbortSignal | undefined)[]): { signal: AbortSignal; part: () => void } {
+  const all = new AbortController();
+  const forgets = sources.map((source) => {
+    if (source?.aborted === true) all.abort(source.reason);
+    return onAbort(source, () => all.abort(source?.reason));
+  });
+  return { signal: all.signal, part: () => forgets.forEach((forget) => forget()) };
 }
 
 /** Whether the signal has caused the error. The functions of Node wrap the reason in an `AbortError`. */
