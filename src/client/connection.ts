@@ -46,6 +46,8 @@ const MANY_REQUESTS = 1_000;
 const MIN_SWEEP_MS = 20;
 /** It checks at least this often, to see whether a node that only sends news has fallen silent. */
 const MAX_SWEEP_MS = 1_000;
+/** A check that comes this late shows that the program itself stood still. */
+const STANDSTILL_MS = 50;
 /** After this much silence the client asks a node that only sends news whether it is still there. */
 const NEWS_PROBE_MS = 2_000;
 /** A node that has nothing new to tell says so every five seconds. */
@@ -68,7 +70,7 @@ interface Waiting {
   readonly transactionId: string;
   readonly sinceMs: number;
   expiresMs: number;
-  /** Waiting in line does not move `expiresMs` beyond this. */
+  /** Neither waiting in line nor a standstill moves `expiresMs` beyond this. */
   readonly deadlineMs: number;
   /** How long the next answer may take, in ms. */
   limitMs: number;
@@ -109,6 +111,8 @@ export class Connection implements StreamEvents {
   #cancelSweep: (() => void) | undefined;
   /** When the time limits are checked next. */
   #sweepMs = Infinity;
+  /** Silence does not count before this time, because the program stood still. Forgotten when the node is heard. */
+  #excusedUntilMs = -Infinity;
 
   /**
    * @param stallMs how long connecting may take, and how long the node may be silent while an answer is due
@@ -227,6 +231,7 @@ export class Connection implements StreamEvents {
       return this.#fail(this.#hasHeard ? "the node closed the connection" : CLOSED_WITHOUT_A_WORD);
     }
     this.#hasHeard = true;
+    this.#excusedUntilMs = -Infinity;
     this.#heardMs = this.#platform.now();
     const { length } = this.#buffer;
     this.#reader.push(this.#buffer.subarray(0, byteCount));
@@ -300,10 +305,15 @@ export class Connection implements StreamEvents {
     waiting.settle({ kind: "answered", responses });
   }
 
+  get #connectedByMs(): number {
+    return this.#stream === undefined
+      ? Math.max(this.#startMs + this.#stallMs, this.#excusedUntilMs)
+      : Infinity;
+  }
+
   #scheduleSweep(dueMs: number): void {
     const nowMs = this.#platform.now(); // not the time of the turn: the program may have computed for long since
-    const connectedByMs = this.#stream === undefined ? this.#startMs + this.#stallMs : Infinity;
-    const leftMs = Math.ceil(Math.min(dueMs, connectedByMs) - nowMs);
+    const leftMs = Math.ceil(Math.min(dueMs, this.#connectedByMs) - nowMs);
     const delayMs = Math.max(MIN_SWEEP_MS, Math.min(leftMs, MAX_SWEEP_MS));
     this.#cancelSweep?.();
     this.#sweepMs = nowMs + delayMs;
@@ -327,7 +337,8 @@ export class Connection implements StreamEvents {
   };
 
   #sweep(nowMs: number): void {
-    if (this.#stream === undefined && nowMs - this.#startMs >= this.#stallMs) {
+    this.#maybeExcuseSilence(nowMs);
+    if (nowMs >= this.#connectedByMs) {
       return this.#fail(`no connection in ${this.#stallMs} ms`, "silence");
     }
     this.#spareThoseInLine();
@@ -338,7 +349,8 @@ export class Connection implements StreamEvents {
       // A node that is silent while an answer is due counts as stalled, so the other requests do not wait as long
       // again. But a request with a longer limit may use it.
       const patienceMs = Math.max(this.#stallMs, waiting.limitMs);
-      const stalledMs = Math.max(this.#heardMs, waiting.sinceMs) + patienceMs;
+      const silentSinceMs = Math.max(this.#heardMs, waiting.sinceMs);
+      const stalledMs = Math.max(silentSinceMs + patienceMs, this.#excusedUntilMs);
       if (nowMs >= stalledMs) return this.#fail(`no answer in ${Math.round(patienceMs)} ms`, "silence");
       // A connection opens a moment after its first request. That request waits for this moment too: if it ended alone,
       // the connection would stay, and the next request would wait for the frozen node as long again.
@@ -355,15 +367,24 @@ export class Connection implements StreamEvents {
   }
 
   /**
+   * A program that stood still has neither sent nor listened, so the node gets that time back. Only once until the node
+   * is heard: else a busy program would never leave a frozen node.
+   */
+  #maybeExcuseSilence(nowMs: number): void {
+    const lateMs = nowMs - this.#sweepMs;
+    if (lateMs < STANDSTILL_MS || this.#excusedUntilMs !== -Infinity) return;
+    this.#excusedUntilMs = nowMs + Math.min(lateMs, this.#stallMs);
+    for (const waiting of this.#waiting.all()) extend(waiting, this.#excusedUntilMs);
+  }
+
+  /**
    * A request is not late while the answers to earlier reads are still coming. If it were sent again, the node would
    * answer it twice, the line would grow, and soon no request would get its answer in time.
    */
   #spareThoseInLine(): void {
     if (this.#firstPaged === Infinity) return;
     for (const waiting of this.#waiting.all()) {
-      if (waiting.number <= this.#firstPaged) continue;
-      const dueMs = Math.min(this.#pagedMs + waiting.limitMs, waiting.deadlineMs);
-      waiting.expiresMs = Math.max(waiting.expiresMs, dueMs);
+      if (waiting.number > this.#firstPaged) extend(waiting, this.#pagedMs + waiting.limitMs);
     }
     this.#firstPaged = Infinity;
   }
@@ -387,6 +408,10 @@ export class Connection implements StreamEvents {
     if (cause instanceof ClientError) return { kind: "hopeless", reason, error: cause };
     return { kind: "unreachable", reason, isSilence };
   }
+}
+
+function extend(waiting: Waiting, untilMs: number): void {
+  waiting.expiresMs = Math.max(waiting.expiresMs, Math.min(untilMs, waiting.deadlineMs));
 }
 
 const NO_MORE_NEWS = { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] } as const;

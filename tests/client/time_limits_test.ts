@@ -229,3 +229,36 @@ Deno.test("answers to later questions do not keep a lost one waiting", async () 
   }
   assertEquals(lost.how, "answered", "by its second attempt");
 });
+
+for (const isConnected of [true, false]) {
+  Deno.test(`a program that computes for long after a call does not blame the node (connected: ${isConnected})`, async () => {
+    const network = new SlowNetwork();
+    const asked: number[] = [];
+    network.respond = (_request, port) => (asked.push(port), NOT_FOUND);
+    using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+    if (isConnected) await Promise.all([client.get("a"), network.pass(10)]);
+    for (let round = 0; round < 2; round++) {
+      asked.length = 0;
+      network.connectMs = 1_510;
+      const ending = network.endingOf(client.get("a"));
+      network.nowMs += 1_500;
+      await network.pass(100);
+      assertEquals([ending.how, asked], ["answered", [1]]);
+    }
+  });
+}
+
+Deno.test("a program that stands still again and again gets past a frozen node, and keeps its deadlines", async () => {
+  const network = new SlowNetwork();
+  network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
+  using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+  const patient = network.endingOf(client.get("a"));
+  await network.pass(10);
+  const hasty = network.endingOf(client.get("a", { timeoutMs: 1_200 }));
+  for (let round = 0; round < 3; round++) {
+    network.nowMs += 1_400;
+    await network.pass(10);
+    assert(hasty.how !== undefined);
+  }
+  assertEquals(patient.how, "answered");
+});
