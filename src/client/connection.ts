@@ -373,8 +373,11 @@ export class Connection implements StreamEvents {
   #maybeExcuseSilence(nowMs: number): void {
     const lateMs = nowMs - this.#sweepMs;
     if (lateMs < STANDSTILL_MS || this.#excusedUntilMs !== -Infinity) return;
-    this.#excusedUntilMs = nowMs + Math.min(lateMs, this.#stallMs);
-    for (const waiting of this.#waiting.all()) extend(waiting, this.#excusedUntilMs);
+    const alive = this.#waiting.all().filter(({ deadlineMs }) => deadlineMs > nowMs);
+    // The node may be frozen after all. Each request keeps most of its time for another one.
+    const leftMs = alive.reduce((least, { deadlineMs }) => Math.min(least, deadlineMs - nowMs), Infinity);
+    this.#excusedUntilMs = nowMs + Math.min(lateMs, this.#stallMs, leftMs / 4);
+    for (const waiting of alive) extend(waiting, this.#excusedUntilMs);
   }
 
   /**

@@ -262,3 +262,14 @@ Deno.test("a program that stands still again and again gets past a frozen node, 
   }
   assertEquals(patient.how, "answered");
 });
+
+Deno.test("after a standstill a call keeps time for another node", async () => {
+  const network = new SlowNetwork();
+  network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
+  using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+  const ending = network.endingOf(client.get("a"));
+  await network.pass(900);
+  network.nowMs += 3_200;
+  await network.pass(900);
+  assertEquals(ending.how, "answered");
+});
