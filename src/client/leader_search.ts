@@ -4,17 +4,30 @@
  *
  * @module
  */
+import type { CallLimits } from "./call_limits.ts";
+import type { EventPlatform } from "./event_platform.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
 import { Sleepers, type Timers } from "./sleepers.ts";
 
+/** A request that needs the leader. */
+export interface Seeker {
+  readonly limits: Pick<CallLimits, "deadlineMs" | "signal">;
+}
+
+type Clock = Timers & Pick<EventPlatform, "now">;
+
 export class LeaderSearch {
+  readonly #clock: Clock;
   readonly #sleepers: Sleepers;
   #leader: ServerAddress | undefined;
   /** The request that looks for the leader. */
-  #scout: object | undefined;
+  #scout: Seeker | undefined;
+  /** The requests that wait for the scout, and what wakes each. */
+  readonly #waiting = new Map<Seeker, () => void>();
 
-  constructor(platform: Timers) {
-    this.#sleepers = new Sleepers(platform);
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#sleepers = new Sleepers(clock);
   }
 
   get leader(): ServerAddress | undefined {
@@ -40,12 +53,16 @@ export class LeaderSearch {
 
   /**
    * Makes `request` wait for `pauseMs`. If another request looks for the leader, it waits instead until that one has
-   * found something or given up. It never waits longer than `maxMs`.
+   * found something or hands the search over. It never waits longer than `maxMs`.
    */
-  pause(request: object, pauseMs: number, maxMs: number, goOn: () => void): void {
+  pause(request: Seeker, pauseMs: number, maxMs: number, goOn: () => void): void {
     if (this.#leader === undefined) this.#scout ??= request;
-    const isLookedFor = this.isUnderWay && this.#scout !== request;
-    this.sleep(isLookedFor ? maxMs : Math.min(pauseMs, maxMs), goOn);
+    if (!this.isUnderWay || this.#scout === request) return this.sleep(Math.min(pauseMs, maxMs), goOn);
+    const wake = this.#sleepers.add(maxMs, () => {
+      this.#waiting.delete(request);
+      goOn();
+    });
+    this.#waiting.set(request, wake);
   }
 
   /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
@@ -54,14 +71,34 @@ export class LeaderSearch {
   }
 
   /** `request` is over. If it looked for the leader, another request takes over the search. */
-  ended(request: object): void {
+  ended(request: Seeker): void {
     if (this.#scout !== request) return;
-    this.#scout = undefined;
-    this.#sleepers.wakeAll();
+    const nowMs = this.#clock.now();
+    this.#scout = this.isUnderWay && hasGivenUp(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
+    // The scout has found the leader, or an error that the others will meet too.
+    if (this.#scout === undefined) this.#sleepers.wakeAll();
   }
 
   /** Ends all waits, because the client closes. */
   stop(): void {
     this.#sleepers.wakeAll();
   }
+
+  /**
+   * Wakes and returns the request that has the most time left. The oldest would give up a moment later, and the next one
+   * too. Requests that have given up are woken as well, so that they end.
+   */
+  #wakeSuccessor(nowMs: number): Seeker | undefined {
+    let successor: Seeker | undefined;
+    for (const [request, wake] of this.#waiting) {
+      if (hasGivenUp(request, nowMs)) wake();
+      else if (request.limits.deadlineMs >= (successor?.limits.deadlineMs ?? nowMs)) successor = request;
+    }
+    if (successor !== undefined) this.#waiting.get(successor)?.();
+    return successor;
+  }
+}
+
+function hasGivenUp({ limits: { deadlineMs, signal } }: Seeker, nowMs: number): boolean {
+  return deadlineMs <= nowMs || signal?.aborted === true;
 }

@@ -93,7 +93,7 @@ export class Pursuit {
 
   /** The user hears of the end in a step of its own: it may begin the next call, and its errors are not this one's. */
   #end(tell: () => void): void {
-    this.#shared.search.ended(this.#progress);
+    this.#shared.search.ended(this.#call);
     this.#shared.platform.soon(tell);
   }
 
@@ -101,7 +101,7 @@ export class Pursuit {
     const { platform, search, troubles } = this.#shared;
     const { limits } = this.#call;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
-    search.pause(this.#progress, 0, this.#leftMs(), () => {
+    search.pause(this.#call, 0, this.#leftMs(), () => {
       const leftMs = limits.deadlineMs - platform.now();
       // The search was given up, and it is too late to begin another.
       const isLate = search.leader === undefined && leftMs < LAST_ATTEMPT_MS;
@@ -163,7 +163,7 @@ export class Pursuit {
     const leftMs = this.#leftMs();
     const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
-    if (this.#isForLeader) return search.pause(this.#progress, ms, leftMs, attempt);
+    if (this.#isForLeader) return search.pause(this.#call, ms, leftMs, attempt);
     const lineUp = () =>
       this.#step(() => waitingReads.wait(this.#leftMs(), this.#call.limits.signal, attempt));
     search.sleep(ms, this.#isForAny && doesNotLead(last) ? lineUp : attempt);
@@ -207,7 +207,7 @@ export class Pursuit {
     if (this.#isForAny && !doesNotLead(attempt)) waitingReads.open();
     if (isFromLeader) {
       search.found(server);
-      search.ended(this.#progress);
+      search.ended(this.#call);
       troubles.clear();
     } else if (doesNotLead(attempt)) {
       search.lost(server);

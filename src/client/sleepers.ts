@@ -16,17 +16,18 @@ export class Sleepers {
     this.#platform = platform;
   }
 
-  /** Calls `goOn` in a step of its own: after `ms`, or when the call is woken. */
-  add(ms: number, goOn: () => void, signal?: AbortSignal): void {
+  /** Calls `goOn` in a step of its own: after `ms`, or when the call is woken. Returns what wakes it. */
+  add(ms: number, goOn: () => void, signal?: AbortSignal): () => void {
     const wake = () => {
+      if (!this.#wakers.delete(wake)) return;
       cancel();
-      this.#wakers.delete(wake);
       this.#platform.soon(goOn);
     };
     // Timers count whole milliseconds. One that rings a fraction early would leave some time, and the caller would
     // use it.
     const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
     this.#wakers.set(wake, signal);
+    return wake;
   }
 
   /** Wakes the first call that is still wanted, and the aborted ones before it. Returns whether there was one. */

@@ -1,12 +1,16 @@
 import { assert, assertEquals } from "@std/assert";
 import { eventPlatformOf } from "../../src/client/event_platform.ts";
-import { LeaderSearch } from "../../src/client/leader_search.ts";
+import { LeaderSearch, type Seeker } from "../../src/client/leader_search.ts";
 import { FakeTime } from "./fake_time.ts";
 
 const SERVER = { host: "a", port: 1 };
 
+function seeker(deadlineMs = 5_000, signal?: AbortSignal): Seeker {
+  return { limits: { deadlineMs, signal } };
+}
+
 /** Lets a request pause and notes when it goes on. */
-function paused(search: LeaderSearch, request: object, pauseMs: number, maxMs: number): { isOver: boolean } {
+function paused(search: LeaderSearch, request: Seeker, pauseMs: number, maxMs: number): { isOver: boolean } {
   const state = { isOver: false };
   search.pause(request, pauseMs, maxMs, () => state.isOver = true);
   return state;
@@ -15,7 +19,7 @@ function paused(search: LeaderSearch, request: object, pauseMs: number, maxMs: n
 Deno.test("LeaderSearch lets one request look and the others wait for what it finds", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(eventPlatformOf(time));
-  const [scout, other] = [{}, {}];
+  const [scout, other] = [seeker(), seeker()];
   const first = paused(search, scout, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
   assert(search.isUnderWay);
@@ -28,10 +32,10 @@ Deno.test("LeaderSearch lets one request look and the others wait for what it fi
   assert(!search.isUnderWay);
 });
 
-Deno.test("LeaderSearch lets another request look when the first gives up", async () => {
+Deno.test("LeaderSearch lets another request look when the first has failed", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(eventPlatformOf(time));
-  const [scout, other] = [{}, {}];
+  const [scout, other] = [seeker(), seeker()];
   paused(search, scout, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
   search.ended(scout);
@@ -45,8 +49,8 @@ Deno.test("LeaderSearch lets another request look when the first gives up", asyn
 Deno.test("LeaderSearch lets nobody wait longer than it may", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(eventPlatformOf(time));
-  const first = paused(search, {}, 50, 20);
-  const second = paused(search, {}, 50, 30);
+  const first = paused(search, seeker(), 50, 20);
+  const second = paused(search, seeker(), 50, 30);
   await time.pass(20);
   assertEquals([first.isOver, second.isOver], [true, false]);
   await time.pass(10);
@@ -57,7 +61,7 @@ Deno.test("LeaderSearch makes a request wait for its own pause only while the le
   const time = new FakeTime();
   const search = new LeaderSearch(eventPlatformOf(time));
   search.found(SERVER);
-  const busy = [paused(search, {}, 10, 5_000), paused(search, {}, 10, 5_000)];
+  const busy = [paused(search, seeker(), 10, 5_000), paused(search, seeker(), 10, 5_000)];
   assert(!search.isUnderWay);
   await time.pass(10);
   assert(busy.every(({ isOver }) => isOver));
@@ -70,4 +74,19 @@ Deno.test("LeaderSearch forgets a leader only by its own failure", () => {
   assertEquals(search.leader, SERVER);
   search.lost({ ...SERVER });
   assertEquals(search.leader, undefined);
+});
+
+Deno.test("LeaderSearch hands a search that was given up to the request with the most time, and ends aborted ones", async () => {
+  const time = new FakeTime();
+  const search = new LeaderSearch(eventPlatformOf(time));
+  const [scout, successor] = [seeker(100), seeker(900)];
+  const waits = [scout, seeker(200), successor, seeker(300), seeker(999, AbortSignal.abort())]
+    .map((request) => paused(search, request, 10, request.limits.deadlineMs));
+  await time.pass(100);
+  search.ended(scout);
+  await time.pass(0);
+  assertEquals(waits.map(({ isOver }) => isOver), [true, false, true, false, true]);
+  search.ended(successor);
+  await time.pass(0);
+  assert(waits.every(({ isOver }) => isOver), "it had time left, so it has met what all should learn");
 });

@@ -333,3 +333,28 @@ Deno.test("a closed client does not look for a server that was silent", () => {
   cluster.call(1, GET_STALE);
   assertEquals(cluster.takeAsked("PingRequest"), []);
 });
+
+for (const end of ["time is up", "signals are aborted"]) {
+  Deno.test(`calls that keep coming during a long outage do not all ask again as the first ones' ${end}`, () => {
+    const cluster = new FakeCluster();
+    cluster.leader = 0;
+    const lastsMs = end === "time is up" ? 5_000 : 1_000;
+    cluster.call(Math.ceil(8_000 / lastsMs), GET, { timeoutMs: lastsMs });
+    const aloneCount = cluster.takeAsked().length;
+    const calls = Array.from({ length: 1_000 }, () => {
+      cluster.pass(8);
+      const giveUp = new AbortController();
+      if (end === "signals are aborted") cluster.after(lastsMs, () => giveUp.abort());
+      return cluster.begin(1, GET, { signal: giveUp.signal });
+    });
+    const askedCount = cluster.takeAsked().length;
+    assert(
+      askedCount < 1.2 * aloneCount,
+      `${askedCount} requests, and ${aloneCount} with one call at a time`,
+    );
+    if (end === "time is up") assertEquals(new Set(calls.slice(0, 300).flat()), new Set(["noLeader"]));
+    cluster.leader = 2;
+    cluster.pass(300);
+    assertEquals(calls.slice(-50).flat(), Array(50).fill("done"));
+  });
+}
