@@ -2,8 +2,8 @@
  * The order in which a call asks the servers. One that was silent comes last, until it is heard again.
  *
  * A machine without power refuses no connection, so an attempt there takes all its time. If each call began there again,
- * each would take a second, and calls with less time would never reach the nodes that run. A refused connection costs
- * next to nothing, and does not count as silence.
+ * each would take a second, and calls with less time would never reach the nodes that run. A refused connection does not
+ * count as silence. But it costs a round trip, so the search for a leader begins with the last redirect.
  *
  * @module
  */
@@ -33,6 +33,8 @@ export class ServerOrder {
   /** The other listed servers. */
   #present: readonly ServerAddress[];
   #hasHeard = false;
+  /** The leader that the last redirect has named, and the server that named it. */
+  #clues: readonly ServerAddress[] = [];
 
   constructor(listed: readonly ServerAddress[], servers: Servers, platform: EventPlatform) {
     this.#listed = this.#present = listed;
@@ -65,6 +67,9 @@ export class ServerOrder {
   note(server: ServerAddress, attempt: Attempt | Outcome): void {
     if (isSilence(attempt)) return this.noteSilence(server);
     this.#hasHeard ||= attempt.kind === "answered";
+    if ("response" in attempt && attempt.response.type === "RedirectResponse") {
+      this.#clues = [{ host: attempt.response.host, port: attempt.response.clientPort }, server];
+    }
     if (this.#absences.size > 0 && this.#absences.delete(nameOf(server))) this.#findPresent();
   }
 
@@ -90,9 +95,16 @@ export class ServerOrder {
   }
 
   #startOf(request: ClientRequest, first: ServerAddress | undefined): number {
-    if (first !== undefined) return Math.max(0, this.#present.map(nameOf).indexOf(nameOf(first)));
+    if (first !== undefined) return this.#placeOf([first]);
+    if (needsLeader(request)) return this.#placeOf(this.#clues);
     // Reads that any node can serve are spread over the nodes.
     return readModeOf(request) === "any" ? Math.floor(this.#platform.random() * this.#present.length) : 0;
+  }
+
+  /** The place of the first of these servers that is present; else 0. */
+  #placeOf(servers: readonly ServerAddress[]): number {
+    const names = this.#present.map(nameOf);
+    return servers.map((server) => names.indexOf(nameOf(server))).find((place) => place >= 0) ?? 0;
   }
 
   #maybePing(absence: Absence): void {

@@ -31,6 +31,7 @@ interface Ending {
 class SlowNetwork implements ClientPlatform {
   nowMs = 0;
   connectMs = 1;
+  deadPort = 0;
   respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
   /** From a request to its answer. */
   answerMs: () => number = () => ROUND_TRIP_MS;
@@ -47,6 +48,7 @@ class SlowNetwork implements ClientPlatform {
 
   async connect({ port }: ServerAddress): Promise<ByteStream> {
     await new Promise<void>((resolve) => this.after(this.connectMs, resolve));
+    if (port === this.deadPort) throw new Error("connection refused");
     const reader = new PacketReader({ families: ["request"] });
     const answers: Uint8Array[] = [];
     let wake = () => {};
@@ -271,5 +273,21 @@ Deno.test("after a standstill a call keeps time for another node", async () => {
   await network.pass(900);
   network.nowMs += 3_200;
   await network.pass(900);
+  assertEquals(ending.how, "answered");
+});
+
+Deno.test("calls with time for two round trips find a distant leader, although the first server is dead", async () => {
+  const network = new SlowNetwork();
+  network.connectMs = 400;
+  network.answerMs = () => 400;
+  network.deadPort = 1;
+  network.respond = (_request, port) =>
+    port === 3 ? NOT_FOUND : { type: "RedirectResponse", leader: 3, host: "node", clientPort: 3 };
+  using client = new DraftyClient({ servers: servers(1, 2, 3), platform: network, timeoutMs: 1_000 });
+  let ending: Ending = {};
+  for (let call = 0; call < 6; call++) {
+    ending = network.endingOf(client.get("a"));
+    await network.pass(1_100);
+  }
   assertEquals(ending.how, "answered");
 });
