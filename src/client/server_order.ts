@@ -33,7 +33,7 @@ export class ServerOrder {
   /** The other listed servers. */
   #present: readonly ServerAddress[];
   #hasHeard = false;
-  /** The leader that the last redirect has named, and the server that named it. */
+  /** The leader that the last redirect has named, and the server that named it, unless they have failed since. */
   #clues: readonly ServerAddress[] = [];
 
   constructor(listed: readonly ServerAddress[], servers: Servers, platform: EventPlatform) {
@@ -69,6 +69,8 @@ export class ServerOrder {
     this.#hasHeard ||= attempt.kind === "answered";
     if ("response" in attempt && attempt.response.type === "RedirectResponse") {
       this.#clues = [{ host: attempt.response.host, port: attempt.response.clientPort }, server];
+    } else if (attempt.kind !== "answered") {
+      this.#clues = this.#clues.filter((clue) => nameOf(clue) !== nameOf(server));
     }
     if (this.#absences.size > 0 && this.#absences.delete(nameOf(server))) this.#findPresent();
   }
