@@ -97,6 +97,7 @@ const CASES: Readonly<Record<string, Packet>> = {
     hashIndex: 0,
     stateHash: 0,
     clockMs: 70_368_744_177_664,
+    isWatched: false,
   }),
 };
 

@@ -199,6 +199,7 @@ const APPEND_ENTRIES_RESPONSE: Codec<AppendEntriesResponse> = {
     writer.varint(message.hashIndex);
     STATE_HASH.write(writer, message.stateHash);
     writer.varint(message.clockMs);
+    bool.write(writer, message.isWatched);
   },
   read: (reader) => ({
     type: "AppendEntriesResponse",
@@ -213,6 +214,7 @@ const APPEND_ENTRIES_RESPONSE: Codec<AppendEntriesResponse> = {
     hashIndex: reader.varint(),
     stateHash: STATE_HASH.read(reader),
     clockMs: reader.varint(),
+    isWatched: bool.read(reader),
   }),
 };
 

@@ -111,6 +111,8 @@ export type AppendEntriesResponse = {
   readonly stateHash: number;
   /** What the sender's clock shows, to come back as `currentAtMs`. Only the sender knows where it counts from. */
   readonly clockMs: number;
+  /** Whether clients watch the sender's state. Then it wants to hear of each commit at once. */
+  readonly isWatched: boolean;
 };
 
 /**
@@ -284,6 +286,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       hashIndex: varint,
       stateHash: STATE_HASH,
       clockMs: varint,
+      isWatched: bool,
     }),
   },
   InstallSnapshotRequest: {

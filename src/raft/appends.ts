@@ -29,6 +29,7 @@ export function flushAppends(state: ServerState): void {
   if (state.role.name !== "leader") return;
   for (const [to, progress] of state.role.progress) {
     while (hasEntriesToSend(state, progress)) sendAppend(state, state.role, to, progress);
+    if (awaitsCommit(state, progress)) sendAppend(state, state.role, to, progress);
   }
 }
 
@@ -46,6 +47,16 @@ function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progre
   if (progress.nextIndex > log.lastIndex || !maySendEntries(progress, options)) return false;
   return progress.nextIndex > log.loadedAfter || progress.inflight.length < UNLOADED_AT_ONCE ||
     progress.unloadedSentMs < nowMs;
+}
+
+/**
+ * Whether a commit is worth a request of its own. A follower learns of it with the next entries or heartbeat anyway,
+ * but its watchers should not wait for those. While entries are under way the leader waits for their answer: so a busy
+ * one sends nothing more, and a dead follower gets nothing more.
+ */
+function awaitsCommit({ commitIndex }: ServerState, progress: Progress): boolean {
+  return progress.isWatched && progress.sentCommitIndex < commitIndex && progress.mode === "replicate" &&
+    progress.inflight.length === 0;
 }
 
 /** Sends a request with the next entries, or an empty one if there are none to send. */
@@ -77,6 +88,7 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
   const isUnloaded = span !== undefined && entries.length === 0;
   state.outbox.send(isUnloaded ? { to, message, unloadedUpTo: span.upTo } : { to, message });
   if (isUnloaded) progress.unloadedSentMs = state.nowMs;
+  progress.sentCommitIndex = state.commitIndex;
   noteVerdictSent(progress.comparison);
   if (span !== undefined) noteSent(progress, span.upTo, span.bytes);
 }

@@ -33,6 +33,10 @@ export interface Progress {
   transfer: SnapshotTransfer | undefined;
   /** The newest round of leadership checks that the follower has answered. */
   readRound: number;
+  /** Whether clients watch its state, as it said last. */
+  isWatched: boolean;
+  /** The `leaderCommit` of the last request to it. */
+  sentCommitIndex: number;
   /** When the follower was last heard from. */
   heardMs: number;
   /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
@@ -114,6 +118,8 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     inflightBytes: 0,
     transfer: undefined,
     readRound: 0,
+    isWatched: false,
+    sentCommitIndex: 0,
     heardMs: nowMs,
     askedMs: nowMs,
     unloadedSentMs: nowMs,

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { isNewer, votersOf } from "./configurations.ts";
+import { isNewer, memberOf, votersOf } from "./configurations.ts";
 import type { Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeFollower, setRole } from "./transitions.ts";
-import type { Configuration, LogPosition, NodeId, RaftEvent, Recall } from "./types.ts";
+import type { Configuration, LogPosition, MemberAddress, NodeId, RaftEvent, Recall } from "./types.ts";
 
 /** Stops taking part, and asks the others. */
 export function becomeRejoining(state: ServerState, recall: Exclude<Recall, "whole">, reason: string): void {
@@ -86,4 +86,12 @@ export function tellOnce(state: ServerState, role: Rejoining, event: RaftEvent):
   const text = JSON.stringify(event);
   if (text !== role.told.get(event.kind)) state.outbox.tell(event);
   role.told.set(event.kind, text);
+}
+
+/** Where a node is found. A server that has forgotten things believes what it is told now. */
+export function addressOf(state: ServerState, node: NodeId): MemberAddress | undefined {
+  if (state.role.name !== "rejoining") return state.configurations.addressOf(node);
+  const told = configurationsInPlay(state.role).toReversed();
+  const members = told.map((one) => memberOf(one, node));
+  return members.find((member) => member !== undefined) ?? state.configurations.addressOf(node);
 }

@@ -118,6 +118,7 @@ export function handleAppendEntriesResponse(
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
   noteHeard(state, progress);
   progress.readRound = Math.max(progress.readRound, response.readRound);
+  progress.isWatched = response.isWatched;
   noteReading(state.role, progress.readings, response.clockMs);
   compareStates(state, state.role, from, response);
   if (state.rules.acknowledges(response.success)) {
@@ -217,6 +218,7 @@ export function handleAppendEntriesRequest(
     hashIndex,
     stateHash,
     clockMs: ownClockMs(state),
+    isWatched: state.isWatched,
   } as const;
   if (isPromise) state.outbox.promise({ to: from, message });
   else state.outbox.promiseTerm({ to: from, message });
@@ -299,6 +301,7 @@ function reject(
       hashIndex: 0,
       stateHash: 0,
       clockMs: ownClockMs(state),
+      isWatched: state.isWatched,
     },
   });
 }

@@ -41,7 +41,7 @@ import {
   maybeDoubtVouching,
   REJOIN_REASONS,
 } from "./rejoin.ts";
-import { becomeRejoining, configurationsInPlay } from "./rejoin_role.ts";
+import { addressOf, becomeRejoining } from "./rejoin_role.ts";
 import { broadcastHeartbeat, flushAppends } from "./appends.ts";
 import {
   checkQuorum,
@@ -132,6 +132,9 @@ export class RaftServer {
         break;
       case "read":
         handleRead(state, input.token, input.isForAny ?? false);
+        break;
+      case "watched":
+        state.isWatched = input.isWatched;
         break;
       case "changeMembers":
         handleChangeMembers(state, input.token, input.change);
@@ -437,12 +440,4 @@ export class RaftServer {
         return; // taken before the term is looked at
     }
   }
-}
-
-function addressOf(state: ServerState, node: NodeId): MemberAddress | undefined {
-  if (state.role.name !== "rejoining") return state.configurations.addressOf(node);
-  // A server that has forgotten things believes what it is told now.
-  const told = configurationsInPlay(state.role).toReversed();
-  const members = told.map((one) => memberOf(one, node));
-  return members.find((member) => member !== undefined) ?? state.configurations.addressOf(node);
 }

@@ -53,6 +53,8 @@ export class ServerState {
   readonly levels = new Map<NodeId, number>();
   /** The newest round that the leader of currentTerm has named, in this life. */
   heardRound = 0;
+  /** Whether clients wait to hear of what is applied here. */
+  isWatched = false;
   /** The tokens of requests that wait to hear that this node's successor leads. */
   transferTokens: number[] = [];
   /** Whether this server yielded to another candidate the last time that one stood. */

@@ -142,6 +142,8 @@ export type Input =
    * follower asks its leader; without, it refuses.
    */
   | { readonly kind: "read"; readonly token: number; readonly isForAny?: boolean }
+  /** The first client has begun to watch the state here, or the last has stopped. */
+  | { readonly kind: "watched"; readonly isWatched: boolean }
   /** An operator wants other members: accepted as a proposal is, or refused. */
   | { readonly kind: "changeMembers"; readonly token: number; readonly change: MemberChange }
   /**

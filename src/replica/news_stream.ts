@@ -45,6 +45,8 @@ function isWatchable(state: ReplicatedState): state is ReplicatedState<Watchable
 export class NewsStream {
   /** Called when there is something to take after there was nothing. It must not call back. */
   onNews: () => void = () => {};
+  /** Called once, when it is over. */
+  onOver: () => void = () => {};
   /** About how much memory the machine holds for it, besides its question. */
   readonly sizeBytes: number;
   readonly #state: ReplicatedState;
@@ -113,7 +115,7 @@ export class NewsStream {
       }
     }
     this.#hasNews = !isDrained;
-    this.#isOver = isDrained && this.#subscription.isOver === true;
+    if (isDrained && this.#subscription.isOver === true) this.#becomeOver();
     if (isDrained && news.length === 0 && !this.#isOver && this.#isOutOfTouch()) {
       this.end();
       return outOfTouch();
@@ -129,8 +131,14 @@ export class NewsStream {
     } catch {
       // This runs while a connection or the node closes, and that must go on. No state and no answer depends on it.
     }
-    this.#isOver = true;
+    this.#becomeOver();
     return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
+  }
+
+  #becomeOver(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.onOver();
   }
 
   #changed(): void {

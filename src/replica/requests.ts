@@ -48,6 +48,7 @@ export class Requests<Asker> {
   #roleReason = "it has just started";
   #roleSinceMs: number;
   #nextToken = 1;
+  #watcherCount = 0;
   #isStopping = false;
 
   constructor(options: RequestsOptions<Asker>) {
@@ -176,8 +177,12 @@ export class Requests<Asker> {
     if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
     if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining());
     const news = newsFor(this.#options.store, question, () => this.#raft.view().isOutOfTouch);
-    if (news instanceof NewsStream) this.#options.subscribed(asker, news);
-    else this.#answer(asker, news);
+    if (!(news instanceof NewsStream)) return this.#answer(asker, news);
+    if (this.#watcherCount++ === 0) this.#raft.step({ kind: "watched", isWatched: true });
+    news.onOver = () => {
+      if (--this.#watcherCount === 0) this.#raft.step({ kind: "watched", isWatched: false });
+    };
+    this.#options.subscribed(asker, news);
   }
 
   /** Refuses bytes that are meant for another state machine: this one would take them for its own. */

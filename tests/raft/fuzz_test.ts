@@ -78,6 +78,7 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
     hashIndex: number,
     stateHash: number,
     clockMs: number,
+    isWatched: fc.boolean(),
   }),
   fc.record({ type: fc.constant("TimeoutNowRequest" as const), term: number }),
   fc.record({ type: fc.constant("LeadershipRequest" as const), term: number }),

@@ -72,6 +72,7 @@ export function appendResponse(
     hashIndex: 0,
     stateHash: 0,
     clockMs: 0,
+    isWatched: false,
     ...fields,
   };
 }

@@ -5,7 +5,7 @@
  */
 import { allSinglesOf, type ClientResponse, type PeerMessage, type ReadMode } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
-import { Replica, type ReplicaEvent, type ReplicaRequest } from "../../src/replica/mod.ts";
+import { type NewsStream, Replica, type ReplicaEvent, type ReplicaRequest } from "../../src/replica/mod.ts";
 import { StorageFullError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
@@ -29,6 +29,7 @@ export class Fixture {
   /** Answers are not taken, but kept here. */
   isReaderSlow = false;
   readonly unread: Iterable<ClientResponse>[] = [];
+  readonly subscriptions: NewsStream[] = [];
   nowMs = 0;
 
   constructor(voters: readonly number[], maxPendingRequests = 10) {
@@ -65,6 +66,7 @@ export class Fixture {
           this.answers.set(luid, [...responses]);
           this.did.push(`answer ${luid}`);
         },
+        subscribed: (_luid, news) => this.subscriptions.push(news),
         answered: () => {
           if (this.did.at(-1)?.startsWith("answer ")) this.did.push("answers leave");
         },

@@ -76,6 +76,7 @@ export function acknowledgement(
     hashIndex: 0,
     stateHash: 0,
     clockMs: 0,
+    isWatched: false,
     ...fields,
   };
 }

@@ -110,6 +110,7 @@ function acknowledgement(term: number, matchIndex: number, requestTerm = term): 
     hashIndex: 0,
     stateHash: 0,
     clockMs: 0,
+    isWatched: false,
   };
 }
 
