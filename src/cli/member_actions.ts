@@ -24,7 +24,7 @@ export async function ping({ client, io, isJson }: ActionContext): Promise<numbe
 }
 
 export async function snapshot({ client, io, isJson, given }: ActionContext): Promise<number> {
-  // A snapshot needs no leader, but stays with one node for all its time. The ping finds one that is not frozen.
+  // A snapshot may take long. Nobody should wait that long to hear that no node answers.
   await client.ping(firstAnswerOptions(given));
   const { node, index, totalBytes } = await client.snapshot();
   io.out(

@@ -103,6 +103,7 @@ export class Connection implements StreamEvents {
   #lastNumber = 0;
   #sentUpTo = 0;
   #isWriting = false;
+  #isProbing = false;
   #isClosed = false;
   #heardMs: number;
   /** When the last page of a read came, and the first request that got one since the limits were checked. */
@@ -332,9 +333,15 @@ export class Connection implements StreamEvents {
     this.#scheduleSweep(
       all.reduce((dueMs, { expiresMs }) => Math.min(dueMs, expiresMs), isProbeDue ? Infinity : probeMs),
     );
-    // If the node does not answer this, the connection has failed, and another one brings the news.
-    if (isProbeDue) this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => {});
+    if (isProbeDue) this.#probe(nowMs);
   };
+
+  /** If the node does not answer this, the connection fails. A new one may work: a router can forget an old one. */
+  #probe(nowMs: number): void {
+    if (this.#isProbing || this.#stream === undefined) return;
+    this.#isProbing = true;
+    this.ask({ type: "PingRequest" }, this.#stallMs, nowMs, () => this.#isProbing = false);
+  }
 
   #sweep(nowMs: number): void {
     this.#maybeExcuseSilence(nowMs);
@@ -363,6 +370,8 @@ export class Connection implements StreamEvents {
       const hasSpoken = this.#hasHeard && this.#heardMs + waiting.limitMs > waiting.expiresMs;
       const reason = `no answer in ${Math.round(waiting.limitMs)} ms`;
       waiting.settle(this.#unansweredOf(waiting, reason, hasSpoken ? undefined : "silence"));
+      // Requests with little time never wait long enough to show that the connection is dead.
+      if (!hasSpoken) this.#probe(nowMs);
     }
   }
 

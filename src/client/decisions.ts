@@ -153,8 +153,11 @@ export class RequestProgress {
           return { kind: "fail", error: new NoSpaceError(response.message, response.reason) };
         }
         return { ...this.#pause(server), pauseMs: response.retryAfterMs };
-      case "busy":
-        return { ...this.#pause(server), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
+      case "busy": {
+        // Another node may have time for a read.
+        const next = this.#isWrite ? server : this.#listedAfter(server);
+        return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
+      }
       case "notNow":
         return { kind: "fail", error: this.#failure(NotNowError, response.message, response.reason) };
       case "unauthenticated":
@@ -199,14 +202,16 @@ export class RequestProgress {
 
   /** The next server that has not been tried since the last pause. If there is none, a pause. */
   #next(server: ServerAddress): Decision {
-    const place = this.#servers.findIndex((known) => nameOf(known) === nameOf(server));
     for (let step = 1; step <= this.#servers.length; step++) {
-      const candidate = this.#servers[(place + step) % this.#servers.length];
-      if (candidate !== undefined && !this.#triedSincePause.has(nameOf(candidate))) {
-        return { kind: "try", server: candidate };
-      }
+      const candidate = this.#listedAfter(server, step);
+      if (!this.#triedSincePause.has(nameOf(candidate))) return { kind: "try", server: candidate };
     }
-    return this.#pause(this.#servers[(place + 1) % this.#servers.length] ?? server);
+    return this.#pause(this.#listedAfter(server));
+  }
+
+  #listedAfter(server: ServerAddress, steps = 1): ServerAddress {
+    const place = this.#servers.findIndex((known) => nameOf(known) === nameOf(server));
+    return this.#servers[(place + steps) % this.#servers.length] ?? server;
   }
 
   /** Pauses grow up to a limit. Chance keeps many clients from asking at the same moment. */

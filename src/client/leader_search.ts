@@ -20,10 +20,11 @@ export class LeaderSearch {
   readonly #clock: Clock;
   readonly #sleepers: Sleepers;
   #leader: ServerAddress | undefined;
-  /** The request that looks for the leader. */
+  /** The request that looks for the leader. There is none while the leader is known. */
   #scout: Seeker | undefined;
   /** The requests that wait for the scout, and what wakes each. */
   readonly #waiting = new Map<Seeker, () => void>();
+  #onAwaited: (() => void) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -38,6 +39,7 @@ export class LeaderSearch {
   found(server: ServerAddress): void {
     if (this.#leader !== undefined && nameOf(this.#leader) === nameOf(server)) return;
     this.#leader = server;
+    this.#scout = this.#onAwaited = undefined;
     this.#sleepers.wakeAll();
   }
 
@@ -48,7 +50,7 @@ export class LeaderSearch {
 
   /** Whether a new request should wait, because another one already looks for the leader. */
   get isUnderWay(): boolean {
-    return this.#leader === undefined && this.#scout !== undefined;
+    return this.#scout !== undefined;
   }
 
   /**
@@ -63,6 +65,14 @@ export class LeaderSearch {
       goOn();
     });
     this.#waiting.set(request, wake);
+    this.#maybeTellScout();
+  }
+
+  /** Calls `run` once, as soon as another request waits for this one's search. It replaces an earlier `run`. */
+  whenAwaited(request: Seeker, run: () => void): void {
+    if (this.#scout !== request) return;
+    this.#onAwaited = run;
+    this.#maybeTellScout();
   }
 
   /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
@@ -73,15 +83,23 @@ export class LeaderSearch {
   /** `request` is over. If it looked for the leader, another request takes over the search. */
   ended(request: Seeker): void {
     if (this.#scout !== request) return;
+    this.#onAwaited = undefined;
     const nowMs = this.#clock.now();
-    this.#scout = this.isUnderWay && hasGivenUp(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
-    // The scout has found the leader, or an error that the others will meet too.
+    this.#scout = hasGivenUp(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
+    // The scout has met an error that the others will meet too.
     if (this.#scout === undefined) this.#sleepers.wakeAll();
   }
 
   /** Ends all waits, because the client closes. */
   stop(): void {
     this.#sleepers.wakeAll();
+  }
+
+  #maybeTellScout(): void {
+    if (this.#waiting.size === 0) return;
+    const run = this.#onAwaited;
+    this.#onAwaited = undefined;
+    run?.();
   }
 
   /**

@@ -60,6 +60,8 @@ export class Pursuit {
   readonly #isForLeader: boolean;
   /** Whether it is a read that any node serves, as long as there is a leader. */
   readonly #isForAny: boolean;
+  /** The servers that have got the request since the last pause, and have not denied that they lead. */
+  readonly #possibleLeaders: ServerAddress[] = [];
 
   constructor(shared: Shared, call: Call, progress: RequestProgress) {
     this.#shared = shared;
@@ -130,6 +132,8 @@ export class Pursuit {
       throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, outcome);
     }
     const decision = this.#progress.after(server, attempt);
+    const mayLead = attempt.kind === "unanswered" || !doesNotLead(attempt);
+    if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#noteTrouble(server, attempt);
     this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
     if (decision.kind === "try" || decision.kind === "pause") this.#shared.onRetry?.();
@@ -163,10 +167,27 @@ export class Pursuit {
     const leftMs = this.#leftMs();
     const ms = leftMs - pauseMs < LAST_ATTEMPT_MS ? leftMs : pauseMs;
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(next)));
-    if (this.#isForLeader) return search.pause(this.#call, ms, leftMs, attempt);
+    if (this.#isForLeader) {
+      search.pause(this.#call, ms, leftMs, attempt);
+      const servers = this.#possibleLeaders.splice(0);
+      return search.whenAwaited(this.#call, () => this.#askWhoLeads(servers));
+    }
     const lineUp = () =>
       this.#step(() => waitingReads.wait(this.#leftMs(), this.#call.limits.signal, attempt));
     search.sleep(ms, this.#isForAny && doesNotLead(last) ? lineUp : attempt);
+  }
+
+  /**
+   * The trouble may lie in this request: the leader takes long for it, or has no room for it. Then it would never find
+   * the leader, and all other requests would wait for it in vain.
+   */
+  #askWhoLeads(servers: readonly ServerAddress[]): void {
+    const { search, order } = this.#shared;
+    for (const server of servers) {
+      order.ping(server, (pong) => {
+        if (pong?.role === "leader" && search.leader === undefined) search.found(server);
+      });
+    }
   }
 
   #leaderOr(server: ServerAddress): ServerAddress {
@@ -207,7 +228,6 @@ export class Pursuit {
     if (this.#isForAny && !doesNotLead(attempt)) waitingReads.open();
     if (isFromLeader) {
       search.found(server);
-      search.ended(this.#call);
       troubles.clear();
     } else if (doesNotLead(attempt)) {
       search.lost(server);

@@ -17,7 +17,7 @@ const PUT = {
 } as const;
 const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 
-/** A node that answers, or is silent, at times of a clock that the test moves; notes when it was asked. */
+/** A node that answers, or is silent, at times of a clock that the test moves; notes when it was asked, pings aside. */
 class FakeNode extends FakeTime {
   readonly askedMs: number[] = [];
   respond: (type: string) => ClientResponse | undefined = () => errorResponse("noLeader");
@@ -31,7 +31,7 @@ class FakeNode extends FakeTime {
         reader.push(bytes.slice());
         for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
           if (packet.family !== "request") continue;
-          this.askedMs.push(this.now());
+          if (packet.message.type !== "PingRequest") this.askedMs.push(this.now());
           const response = this.respond(packet.message.type);
           if (response === undefined) continue;
           const { transactionId } = packet.envelope;

@@ -529,12 +529,13 @@ netTest("timeoutMs of a call holds for this one alone", async (serve) => {
 });
 
 netTest("snapshot() waits for the node that takes it, and lets no other take one too", async (serve) => {
-  const slow = serve(async () => {
-    await new Promise((resolve) => setTimeout(resolve, 500));
+  const slow = serve(async ({ type }) => {
+    if (type === "PingRequest") return { type: "PingResponse", node: 1, role: "leader", leader: 1 };
+    await new Promise((resolve) => setTimeout(resolve, 1_500));
     return { type: "SnapshotResponse", node: 1, index: 7, totalBytes: 100 };
   });
   const other = serve(() => ({ type: "SnapshotResponse", node: 2, index: 7, totalBytes: 100 }));
-  using client = clientOf([slow, other], { attemptTimeoutMs: 100 });
+  using client = clientOf([slow, other], { attemptTimeoutMs: 1_000, timeoutMs: 30_000 });
   assertEquals((await client.snapshot()).node, 1);
   assertEquals(other.requests.length, 0);
 });

@@ -2,132 +2,8 @@
  * Whom a client asks, and how often, while a part of the cluster is out. All of it on virtual time.
  */
 import { assert, assertEquals } from "@std/assert";
-import { type ClientRequest, type ClientResponse, encodePacket, type ReadMode } from "../../packraft/mod.ts";
-import { Caller } from "../../src/client/caller.ts";
-import type { ClientError } from "../../src/client/errors.ts";
-import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/event_platform.ts";
-import type { CallOptions } from "../../src/client/options.ts";
-import { PageQueue } from "../../src/client/page_queue.ts";
-import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
-import { Random } from "../../src/platform/virtual/random.ts";
-import { packetsIn } from "../../src/sim/questions.ts";
+import { FakeCluster, GET, GET_ANY, GET_STALE, HASTY } from "./fake_cluster.ts";
 import { errorResponse } from "./fake_server.ts";
-
-const KEY = new Uint8Array([1]);
-const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
-const GET_ANY = { ...GET, mode: "any" } as const;
-const GET_STALE = { ...GET, mode: "stale" } as const;
-const HASTY = { timeoutMs: 500 };
-const SEEN = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
-
-/** Three nodes at the ports 1 to 3, and a client of them. A long answer never gets beyond its first page. */
-class FakeCluster implements EventPlatform {
-  readonly #queue = new EventQueue();
-  readonly random = new Random(1, "outages").next;
-  readonly timers = new Set<object>();
-  readonly caller: Caller;
-  readonly asked: { node: number; type: ClientRequest["type"] }[] = [];
-  frozen: readonly number[] = [];
-  /** 0 for none. */
-  leader = 3;
-  answerMs = 1;
-
-  constructor({ isOneShot = false } = {}) {
-    this.caller = new Caller({
-      servers: [1, 2, 3].map((port) => ({ host: "a", port })),
-      timeoutMs: 5_000,
-      attemptTimeoutMs: 1_000,
-      isOneShot,
-      cluster: { id: "", uid: "" },
-      onRedirect: undefined,
-      platform: this,
-    });
-  }
-
-  now = () => this.#queue.nowMs;
-  soon = (run: () => void) => this.#queue.after(0, run);
-  randomBytes = (count: number) => new Uint8Array(count);
-
-  after(delayMs: number, run: () => void): () => void {
-    const timer = {};
-    this.timers.add(timer);
-    this.#queue.after(delayMs, () => this.timers.delete(timer) && run());
-    return () => this.timers.delete(timer);
-  }
-
-  connect(_host: string, node: number, { opened }: Connecting): () => void {
-    let events: StreamEvents | undefined;
-    let buffer: Uint8Array;
-    const write = (bytes: Uint8Array) => {
-      this.soon(() => events?.taken(0));
-      for (const packet of packetsIn(bytes)) {
-        if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
-        this.asked.push({ node, type: packet.message.type });
-        if (this.frozen.includes(node)) continue;
-        const message = this.#responseOf(node, packet.message);
-        const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
-        this.#queue.after(this.answerMs, () => {
-          buffer.set(frame);
-          events?.came(frame.length);
-        });
-      }
-    };
-    const close = () => events = undefined;
-    return this.after(
-      0,
-      () => opened({ begin: (to) => events = to, read: (into) => buffer = into, write, close }),
-    );
-  }
-
-  #responseOf(node: number, request: ClientRequest): ClientResponse {
-    const { leader } = this;
-    if (!("mode" in request)) return errorResponse("forbidden");
-    if (request.mode !== "stale" && leader === 0) return errorResponse("noLeader");
-    if (request.mode === "leader" && node !== leader) {
-      return { type: "RedirectResponse", leader, host: "a", clientPort: leader };
-    }
-    return request.type === "GetRequest"
-      ? { type: "GetResponse", found: true, value: KEY, ...SEEN }
-      : { type: "DataResponse", pairs: [], more: true, ...SEEN };
-  }
-
-  pass(forMs: number): void {
-    const untilMs = this.now() + forMs;
-    while (this.#queue.runNext(untilMs));
-  }
-
-  /** Begins `count` calls. The list fills with how they end: "done", or the code of the error. */
-  begin(count: number, request: ClientRequest, options?: CallOptions): string[] {
-    const ends: string[] = [];
-    for (let i = 0; i < count; i++) {
-      this.caller.call(request, this.caller.limits(options), {
-        answered: () => ends.push("done"),
-        failed: (error) => ends.push((error as ClientError).code),
-      });
-    }
-    return ends;
-  }
-
-  /** Makes `count` calls, one after the other. */
-  call(count: number, request: ClientRequest, options?: CallOptions): string[] {
-    return Array.from({ length: count }).flatMap(() => {
-      const ends = this.begin(1, request, options);
-      for (let ms = 0; ends.length === 0 && ms < 10_000; ms++) this.pass(1);
-      return ends;
-    });
-  }
-
-  stream(mode: ReadMode, options?: CallOptions): PageQueue {
-    const pages = new PageQueue();
-    this.caller.stream({ type: "DataRequest", mode }, this.caller.limits(options), pages);
-    return pages;
-  }
-
-  /** The nodes that got requests of this type since the last look. */
-  takeAsked(type: ClientRequest["type"] = "GetRequest"): number[] {
-    return this.asked.splice(0).filter((one) => one.type === type).map(({ node }) => node);
-  }
-}
 
 Deno.test("hasty calls of a new client get past frozen servers, and share the pings for that", () => {
   const cluster = new FakeCluster();
@@ -268,10 +144,9 @@ for (const read of [GET_ANY, GET_STALE]) {
   });
 }
 
-Deno.test("a snapshot, which may take all its time, is asked of the server that has answered the ping", () => {
+Deno.test("a snapshot, which may take all its time, is asked of a server that has answered a ping", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1];
-  cluster.call(1, { type: "PingRequest" });
   cluster.call(1, { type: "SnapshotRequest" });
   assertEquals(cluster.takeAsked("SnapshotRequest"), [2]);
 });
@@ -358,3 +233,43 @@ for (const end of ["time is up", "signals are aborted"]) {
     assertEquals(calls.slice(-50).flat(), Array(50).fill("done"));
   });
 }
+
+Deno.test("hasty calls give up connections that have died without a word", () => {
+  const cluster = new FakeCluster();
+  cluster.call(1, GET);
+  cluster.loseConnections();
+  assertEquals(cluster.call(20, GET, { timeoutMs: 200 }).slice(10), Array(10).fill("done"));
+});
+
+for (const trouble of ["silence", "busy", "noSpace"] as const) {
+  Deno.test(`requests that get only ${trouble} from the leader do not keep other calls from it`, () => {
+    const cluster = new FakeCluster();
+    const response = trouble === "silence" ? trouble : errorResponse(trouble, { retryAfterMs: 100 });
+    cluster.override = (node, { type }) => node === 3 && type === "DeleteRequest" ? response : undefined;
+    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+    const troubled = [1_400, 1_100].map((passedMs) => {
+      const ends = cluster.begin(1, { type: "DeleteRequest", ...session, key: GET.key }, {
+        timeoutMs: 30_000,
+      });
+      cluster.pass(passedMs);
+      return ends;
+    });
+    assertEquals(cluster.call(3_000, GET, HASTY).filter((end) => end !== "done"), []);
+    assertEquals(troubled.flat(), []);
+  });
+}
+
+for (const read of [GET, GET_ANY, GET_STALE]) {
+  Deno.test(`reads in mode "${read.mode}" leave a busy follower`, () => {
+    const cluster = new FakeCluster();
+    cluster.override = (node) => node === 1 ? errorResponse("busy", { retryAfterMs: 100 }) : undefined;
+    assertEquals(cluster.call(30, read), Array(30).fill("done"));
+  });
+}
+
+Deno.test("a hasty call does not begin at a server that has refused the ping", () => {
+  const cluster = new FakeCluster();
+  cluster.override = (node) => node === 1 ? errorResponse("otherCluster") : undefined;
+  cluster.frozen = [2];
+  assertEquals(cluster.call(1, GET, HASTY), ["done"]);
+});
