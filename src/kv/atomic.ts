@@ -83,6 +83,14 @@ export class AtomicPlan {
     return this.#steps.some(({ kind }) => kind === "put");
   }
 
+  /** How many of its steps set a pair that has an end. */
+  get endCount(): number {
+    return this.#steps.reduce(
+      (count, step) => count + (step.kind === "put" && step.end !== undefined ? 1 : 0),
+      0,
+    );
+  }
+
   /** Adds the next mutation. If it is impossible, returns the reason. */
   add(mutation: Mutation): Refusal | undefined {
     const wanted = this.#stepFor(mutation);

@@ -38,14 +38,18 @@ interface Piece {
 export interface Change {
   readonly kind: number;
   readonly encoding: number;
-  /** The name of the space in UTF-8. */
-  readonly space: Uint8Array;
-  readonly hash: number;
   readonly version: number;
   /** A PAIR of packraft, or only its key. Valid until the next write. */
   readonly pair: Uint8Array;
   /** The position of the next change. */
   readonly next: number;
+}
+
+/** What a reader looks for. */
+export interface WantedChanges {
+  readonly afterVersion: number;
+  hasSpace(bytes: Uint8Array, start: number, length: number): boolean;
+  hasKey(hash: number, bytes: Uint8Array, pairStart: number): boolean;
 }
 
 export class ChangeLog {
@@ -115,12 +119,33 @@ export class ChangeLog {
     return {
       kind: marks >>> (SIZE_BITS + ENCODING_BITS),
       encoding: (marks >>> SIZE_BITS) & ((1 << ENCODING_BITS) - 1),
-      space: bytes.subarray(first, pairStart),
-      hash: words[at + 2] ?? 0,
-      version: (words[at + 4] ?? 0) * 2 ** 32 + (words[at + 3] ?? 0),
+      version: versionAt(words, at),
       pair: bytes.subarray(pairStart, first + sizeBytes),
       next: place + HEAD_WORDS + ((sizeBytes + 3) >>> 2),
     };
+  }
+
+  /**
+   * Goes from `place` past the changes that are not wanted, up to the one at `upTo` or to the end of a piece. Returns
+   * where it has got: `place` itself only if the change there is wanted, or no longer kept.
+   */
+  skip(place: number, upTo: number, wanted: WantedChanges): number {
+    const piece = this.#pieceOf(place);
+    if (piece === undefined) return place;
+    const { words, bytes, start, used } = piece;
+    const end = Math.min(used, upTo + 1 - start);
+    let at = place - start;
+    while (at < end) {
+      const marks = words[at] ?? 0;
+      const first = 4 * (at + HEAD_WORDS);
+      const spaceBytes = words[at + 1] ?? 0;
+      const isDropped = marks >>> (SIZE_BITS + ENCODING_BITS) === DROPPED;
+      const isWanted = (isDropped || wanted.hasKey(words[at + 2] ?? 0, bytes, first + spaceBytes)) &&
+        wanted.hasSpace(bytes, first, spaceBytes) && versionAt(words, at) > wanted.afterVersion;
+      if (isWanted) break;
+      at += HEAD_WORDS + (((marks & ((1 << SIZE_BITS) - 1)) + 3) >>> 2);
+    }
+    return start + at;
   }
 
   /** A position from which a reader finds all changes after a version, and few earlier ones. */
@@ -156,4 +181,8 @@ export class ChangeLog {
     this.#heldBytes += sizeBytes;
     return piece;
   }
+}
+
+function versionAt(words: Uint32Array, at: number): number {
+  return (words[at + 4] ?? 0) * 2 ** 32 + (words[at + 3] ?? 0);
 }

@@ -168,6 +168,9 @@ export class KeyValueMachine implements StateMachine {
     if (space === undefined) return plan.isSetting ? refused("tooManySpaces") : DONE;
     const deletedCount = plan.perform(space.pairs);
     spaces.recount(space);
+    // Each pair that will end makes room for itself. Else quick writers would fill the memory with ended ones.
+    const { endCount } = plan;
+    if (endCount > 0) this.#state.removePast(endCount);
     return deletedCount === 0 ? DONE : resultOf({ deletedCount });
   }
 
@@ -220,7 +223,7 @@ export class KeyValueMachine implements StateMachine {
       if (question[1] === readRanges.number) {
         return answersToRead(read(READ, question), () => this.#state);
       }
-      if (question[1] === spaces.number && question.length === 2) return answersToSpaces(this.#state);
+      if (question[1] === spaces.number && question.length === 2) return answersToSpaces(() => this.#state);
     }
     throw new RangeError(
       "the question is neither a key with its length in front, nor one that the store knows",

@@ -16,12 +16,14 @@ import {
   type Seen,
 } from "../machine/mod.ts";
 import { writeDelete, writePut } from "./command.ts";
+import { weightOfCommand } from "./command_weights.ts";
 import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
 import { partsOfPair } from "./pair_store.ts";
 
 const NO_VALUE = new Uint8Array();
 
 export class KeyValueRequests implements OwnRequests {
+  readonly weightOf = weightOfCommand;
   readonly #machine: KeyValueMachine;
 
   constructor(machine: KeyValueMachine) {

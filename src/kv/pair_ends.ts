@@ -81,6 +81,10 @@ export class PairEnds {
     return this.#byElapsed.first?.atMs ?? Infinity;
   }
 
+  get hasLeases(): boolean {
+    return this.#byLease.size > 0;
+  }
+
   add(end: PairEnd): void {
     this.#heapOf(end).add(end);
   }

@@ -10,12 +10,12 @@ import type { PairStore, Part, SeenPair } from "./pair_store.ts";
 /** How many pairs are passed in one step: about a millisecond of work. */
 const MAX_PASSED = 4_096;
 
-/** The number of pairs in a range that have not ended; undefined if so many have that it would take long. */
+/** The number of pairs in a range that have not ended; undefined if so many have that a walk is better. */
 export function quickCount(pairs: PairStore, part: Part, now: Moment): number | undefined {
   let count = pairs.countIn(part);
-  let passed = 0;
+  let left = Math.min(count, MAX_PASSED);
   for (const key of pairs.ends.pastKeys(now)) {
-    if (++passed > MAX_PASSED) return undefined;
+    if (left-- === 0) return undefined;
     if (isBetween(key, part.from, part.before)) count--;
   }
   return count;

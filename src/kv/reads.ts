@@ -240,9 +240,9 @@ function writePair(
   writer.varint(end?.lease?.id ?? 0);
 }
 
-/** The answers that list the spaces and their sizes. */
-export function answersToSpaces({ spaces }: KeyValueState): Uint8Array[] {
-  return spaces.inUse().map(({ name, pairs }) => {
+/** The answers that list the spaces and their sizes. There may be a thousand, so they are made when the node has time. */
+export function* answersToSpaces(stateNow: () => KeyValueState): Generator<Uint8Array> {
+  yield* stateNow().spaces.inUse().map(({ name, pairs }) => {
     const writer = new ByteWriter(64);
     SPACE_REPORT.write(writer, { space: name, pairCount: pairs.size, sizeBytes: pairs.contentBytes });
     return writer.finish();

@@ -36,6 +36,8 @@ export class Spaces {
   readonly #hashSeed: number;
   readonly #watches: Watches;
   readonly #named = new Map<string, NamedSpace>();
+  /** All spaces by name; undefined if one has come or gone since. */
+  #sorted: Space[] | undefined;
   readonly #untidy = new Set<PairStore>();
   #digest = 0;
   #contentBytes = 0;
@@ -83,9 +85,8 @@ export class Spaces {
 
   /** The spaces that have pairs, in the order of their names. */
   inUse(): Space[] {
-    const named = [...this.#named.values()].filter(({ pairs }) => pairs.size > 0);
-    named.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return this.native.pairs.size > 0 ? [this.native, ...named] : named;
+    this.#sorted ??= [this.native, ...this.#named.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+    return this.#sorted.filter(({ pairs }) => pairs.size > 0);
   }
 
   get(name: string): Space | undefined {
@@ -110,6 +111,7 @@ export class Spaces {
       ...NEVER,
     };
     this.#named.set(name, space);
+    this.#sorted = undefined;
     return space;
   }
 
@@ -119,6 +121,7 @@ export class Spaces {
     if (space === undefined) return 0;
     if (space.pairs.size > 0) this.#watches.changesOf(name).drop(index);
     this.#named.delete(name);
+    this.#sorted = undefined;
     this.#digest = (this.#digest - space.digest) | 0;
     this.#contentBytes -= space.contentBytes;
     this.#size -= space.size;

@@ -6,13 +6,14 @@
  */
 import type { EntryPlace, LoggedTime } from "../machine/mod.ts";
 import { mixed, scrambled } from "../machine/digests.ts";
-import { type Lease, Leases, type Moment } from "./leases.ts";
+import { Leases, type Moment } from "./leases.ts";
+import type { PairEnd, PairEnds } from "./pair_ends.ts";
 import type { PairStore } from "./pair_store.ts";
 import { type Space, Spaces } from "./spaces.ts";
 import type { Watches } from "./watches.ts";
 
 /** How many pairs and leases are removed at once after their end. This takes some milliseconds. */
-const REMOVED_AT_ONCE = 500;
+export const REMOVED_AT_ONCE = 500;
 
 export class KeyValueState {
   readonly spaces: Spaces;
@@ -64,35 +65,50 @@ export class KeyValueState {
     this.#timeDigest = timeMs + elapsedMs > 0 ? scrambled(mixed(mixed(0, timeMs), elapsedMs)) : 0;
   }
 
-  /** Removes what has ended, up to the limit for one step. */
-  removePast(): void {
-    const { now } = this;
-    const spaces = this.spaces.inUse();
-    let left = REMOVED_AT_ONCE;
-    for (const { pairs } of spaces) {
-      for (let end = pairs.ends.firstPast(now); end !== undefined && left > 0; left--) {
-        pairs.deleteEnded(end, now);
-        end = pairs.ends.firstPast(now);
-      }
-    }
-    for (let { first } = this.leases; first?.isOver(now) && left > 0; { first } = this.leases) {
-      left = this.#removeLease(first, spaces, left);
-    }
-    for (const space of spaces) this.spaces.recount(space);
+  /**
+   * Removes up to `most` pairs whose time is up, and as many of ended leases and their pairs. With one limit for both,
+   * those who wait for a lock would wait for all pairs that expire.
+   */
+  removePast(most = REMOVED_AT_ONCE): void {
+    this.#removeExpired(most);
+    this.#removeLeases(most);
   }
 
-  /** Removes the pairs of a lease, then the lease. Returns how much more may be removed in this step. */
-  #removeLease(lease: Lease, spaces: readonly Space[], most: number): number {
+  #removeExpired(most: number): void {
+    const { now, spaces } = this;
+    if (spaces.dueTimeMs > now.timeMs && spaces.dueElapsedMs > now.elapsedMs) return;
+    this.#removePairs(spaces.inUse(), most, (ends) => ends.firstPast(now));
+  }
+
+  /** Removes the pairs of each lease, then the lease. */
+  #removeLeases(most: number): void {
+    const { now, leases } = this;
+    let spaces: Space[] | undefined;
+    for (let left = most; left > 0 && leases.first?.isOver(now); left--) {
+      const lease = leases.first;
+      spaces ??= this.spaces.inUse().filter(({ pairs }) => pairs.ends.hasLeases);
+      left = this.#removePairs(spaces, left, (ends) => ends.firstOf(lease));
+      if (left > 0) leases.remove(lease);
+    }
+  }
+
+  /** Returns how many more may be removed in this step. */
+  #removePairs(
+    spaces: readonly Space[],
+    most: number,
+    next: (ends: PairEnds) => PairEnd | undefined,
+  ): number {
     let left = most;
-    for (const { pairs } of spaces) {
-      for (let end = pairs.ends.firstOf(lease); end !== undefined; end = pairs.ends.firstOf(lease)) {
-        if (left === 0) return 0;
+    for (const space of spaces) {
+      const { pairs } = space;
+      const leftBefore = left;
+      for (let end = next(pairs.ends); end !== undefined && left > 0; end = next(pairs.ends)) {
         pairs.deleteEnded(end, this.now);
         left--;
       }
+      if (left < leftBefore) this.spaces.recount(space);
+      if (left === 0) break;
     }
-    if (left === 0) return 0;
-    this.leases.remove(lease);
-    return left - 1;
+    return left;
   }
 }

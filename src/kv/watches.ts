@@ -5,16 +5,14 @@
  */
 import type { Watch } from "../../packraft/mod.ts";
 import type { Subscription } from "../machine/mod.ts";
-import { compareBytes, isBeforeEnd, isBetween } from "../../packraft/byte_order.ts";
 import { type Change, ChangeLog, DROPPED } from "./change_log.ts";
-import { keyHash } from "./key_index.ts";
 import { NewsWriter } from "./news_writer.ts";
-import { keyIn } from "./pair_records.ts";
-import { disjoint, type KeyRange, type RangeNode } from "./range_tree.ts";
+import type { RangeNode } from "./range_tree.ts";
 import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
+import { WatchedKeys } from "./watched_keys.ts";
 
-/** How many changes that do not concern a watcher are skipped in one step. */
-const MAX_PASSED = 2_000;
+/** A watcher makes a pause when it has skipped so much of the log: some thousand short changes. */
+const MAX_SKIPPED_WORDS = 32 * 1024;
 /** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
 const KEY_BYTES = 192;
 const RANGE_BYTES = 384;
@@ -100,11 +98,11 @@ export class Watches {
   }
 
   subscribe(watch: Watch, changed: () => void): Subscription {
-    const hashes = watch.keys.map((key) => keyHash(this.#hashSeed, key, 0, key.length));
-    const watcher = new StoreWatcher(this, watch, hashes, changed);
+    const keys = new WatchedKeys(watch, this.#hashSeed);
+    const watcher = new StoreWatcher(this, watch, keys, changed);
     const index = this.#indexes.get(watch.space) ?? this.#addIndex(watch.space);
-    for (const hash of hashes) index.addKey(watcher, hash);
-    watcher.ranges = rangesOf(watch).map((range) => index.ranges.add(range, watcher));
+    for (const hash of keys.hashes) index.addKey(watcher, hash);
+    watcher.ranges = keys.ranges.map((range) => index.ranges.add(range, watcher));
     this.#watchers.add(watcher);
     return watcher;
   }
@@ -113,7 +111,7 @@ export class Watches {
     const { space } = watcher.watch;
     const index = this.#indexes.get(space);
     if (index === undefined || !this.#watchers.delete(watcher)) return;
-    for (const hash of watcher.hashes) index.removeKey(watcher, hash);
+    for (const hash of watcher.keys.hashes) index.removeKey(watcher, hash);
     for (const range of watcher.ranges) index.ranges.remove(range);
     if (!index.isEmpty) return;
     this.#indexes.delete(space);
@@ -128,37 +126,27 @@ export class Watches {
   }
 }
 
-const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
-
-/** A watch that names nothing is for all keys. */
-function rangesOf({ keys, ranges }: Watch): readonly KeyRange[] {
-  if (keys.length + ranges.length === 0) return [ALL];
-  return disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
-}
-
 class StoreWatcher implements Watcher, Subscription {
   readonly watch: Watch;
-  readonly hashes: readonly number[];
+  readonly keys: WatchedKeys;
   /** Its ranges, as they stand in the index. */
   ranges: readonly RangeNode<Watcher>[] = [];
   readonly #watches: Watches;
   readonly #changed: () => void;
-  readonly #space: Uint8Array;
-  #afterVersion: number;
   /** The first and the last change that may be news; -1 if there is none. */
   #from = -1;
   #upTo = -1;
+  /** Since the last pause. News in between does not count as one: the node takes many at once. */
+  #skippedWords = 0;
   #isGone = false;
   #isOver = false;
 
-  constructor(watches: Watches, watch: Watch, hashes: readonly number[], changed: () => void) {
+  constructor(watches: Watches, watch: Watch, keys: WatchedKeys, changed: () => void) {
     const { afterVersion } = watch;
     this.#watches = watches;
     this.watch = watch;
-    this.hashes = hashes;
+    this.keys = keys;
     this.#changed = changed;
-    this.#space = encoder.encode(watch.space);
-    this.#afterVersion = afterVersion;
     const { log } = watches;
     if (afterVersion === 0) return;
     this.#isGone = afterVersion < log.goneUpTo;
@@ -183,7 +171,7 @@ class StoreWatcher implements Watcher, Subscription {
 
   restart(goneUpTo: number): void {
     this.#from = -1;
-    if (this.#isOver || this.#afterVersion >= goneUpTo) return;
+    if (this.#isOver || this.keys.afterVersion >= goneUpTo) return;
     this.#isGone = true;
     this.#changed();
   }
@@ -192,16 +180,18 @@ class StoreWatcher implements Watcher, Subscription {
     if (this.#isOver) return undefined;
     const { log } = this.#watches;
     if (this.#isGone) return this.#last(log.goneUpTo);
-    for (let passed = 1; this.#from >= 0 && this.#from <= this.#upTo; passed++) {
+    while (this.#from >= 0 && this.#from <= this.#upTo) {
+      if (this.#skippedWords >= MAX_SKIPPED_WORDS) {
+        this.#skippedWords = 0;
+        return NO_BYTES;
+      }
+      if (this.#skip()) continue;
       const change = log.at(this.#from);
       if (change === undefined) return this.#last(log.goneUpTo);
-      if (this.#concerns(change)) {
-        return change.kind === DROPPED ? this.#last(change.version) : this.#newsFrom(change);
-      }
-      this.#from = change.next;
-      if (passed === MAX_PASSED) return NO_BYTES;
+      return change.kind === DROPPED ? this.#last(change.version) : this.#newsFrom(change);
     }
     this.#from = -1;
+    this.#skippedWords = 0;
     return undefined;
   }
 
@@ -215,14 +205,14 @@ class StoreWatcher implements Watcher, Subscription {
     const news = new NewsWriter(first.version);
     let change: Change | undefined = first;
     while (change !== undefined && change.version === first.version) {
-      if (this.#concerns(change)) {
+      if (!this.#skip()) {
         if (!news.hasRoomFor(change) || change.kind === DROPPED) return news.finish(true);
         news.add(change);
+        this.#from = change.next;
       }
-      this.#from = change.next;
-      change = this.#watches.log.at(change.next);
+      change = this.#from <= this.#upTo ? this.#watches.log.at(this.#from) : undefined;
     }
-    this.#afterVersion = first.version;
+    this.keys.afterVersion = first.version;
     return news.finish(false);
   }
 
@@ -232,17 +222,13 @@ class StoreWatcher implements Watcher, Subscription {
     return new NewsWriter(goneUpTo).finish(false, goneUpTo);
   }
 
-  #concerns({ space, version, kind, hash, pair }: Change): boolean {
-    if (version <= this.#afterVersion || !isSame(this.#space, space)) return false;
-    if (kind === DROPPED) return true;
-    const key = keyIn(pair);
-    return this.hashes.some((own, number) => own === hash && isSame(this.watch.keys[number], key)) ||
-      this.ranges.some(({ from, before }) => isBetween(key, from, before));
+  /** Returns whether there was anything to skip. If not, the next change is news. */
+  #skip(): boolean {
+    const words = this.#watches.log.skip(this.#from, this.#upTo, this.keys) - this.#from;
+    this.#from += words;
+    this.#skippedWords += words;
+    return words > 0;
   }
-}
-
-function isSame(a: Uint8Array | undefined, b: Uint8Array): boolean {
-  return a !== undefined && compareBytes(a, b) === 0;
 }
 
 const NO_BYTES = new Uint8Array();

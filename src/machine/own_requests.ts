@@ -25,6 +25,8 @@ export interface LeasedKey {
 export interface OwnRequests {
   /** All that goes with a lease. A client that may not write all of it may not touch the lease. */
   pairsOfLease(lease: number): Iterable<LeasedKey>;
+  /** For how many puts a command counts in a batch; at least 1. The machine has given it a level before. */
+  weightOf(command: Uint8Array): number;
   /** Writes the command that a request stands for; of several, the one at `place`. */
   writeCommand(writer: ByteWriter, request: OwnWrite, place: number): void;
   /** The response for the result of such a command, which the entry at `index` carried out. */

@@ -292,11 +292,11 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
    */
   #fillMore(): boolean {
     if (this.#longAnswers.length === 0 && !this.#subscriptions.hasNews) return true;
-    const { budget, unread } = this.#shared;
+    const { budget, unread, watch } = this.#shared;
     // Checked only here: of all connections that waited for this room, the first may have taken it.
     if (!budget.hasRoom || !unread.hasRoom) return this.owedBytes > 0;
     const before = this.owedBytes;
-    this.#shared.watch.during(this.luid, "a piece of a long answer", () => this.#makePieces());
+    budget.during(() => watch.during(this.luid, "a piece of a long answer", () => this.#makePieces()));
     budget.spend(this.owedBytes - before);
     this.#countUnread();
     return true;
@@ -304,7 +304,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   #makePieces(): void {
     const buffer = this.#buffer();
-    this.#filled += this.#subscriptions.fill(buffer, WRITE_BYTES);
+    const { budget } = this.#shared;
+    this.#filled += this.#subscriptions.fill(buffer, WRITE_BYTES, budget.hasRoomNow);
     for (const { transactionId, responses, ended } of [...this.#longAnswers]) {
       while (buffer.length < WRITE_BYTES) {
         const { done, value } = responses.next();
@@ -317,8 +318,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
         }
         appendPacket(buffer, { family: "response", envelope: { transactionId }, message: value });
         if ("more" in value && value.more) this.#shared.readers?.add(this);
-        if (isPause(value)) return this.#shared.budget.spend(PAUSE_BYTES);
+        if (isPause(value)) return budget.spend(PAUSE_BYTES);
       }
+      // Not with nothing to write: only the end of a write brings this connection back here.
+      if (buffer.length >= WRITE_BYTES || (buffer.length > 0 && !budget.hasRoomNow())) return;
     }
   }
 

@@ -67,8 +67,11 @@ export class Subscriptions {
     return true;
   }
 
-  /** Writes news, up to about `maxBytes` in the writer. Returns how many subscriptions have ended with it. */
-  fill(writer: ByteWriter, maxBytes: number): number {
+  /**
+   * Writes news, up to about `maxBytes` in the writer, and after the first only while there is time. Returns how many
+   * subscriptions have ended with it.
+   */
+  fill(writer: ByteWriter, maxBytes: number, hasTime: () => boolean): number {
     let overCount = 0;
     // Each subscription gets one turn; one with more news gets another turn later.
     for (const subscribed of [...this.#ready]) {
@@ -83,7 +86,7 @@ export class Subscriptions {
         this.#forget(subscribed);
         overCount++;
       }
-      if (news.isLooking) break;
+      if (!hasTime()) break;
     }
     return overCount;
   }

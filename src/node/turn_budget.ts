@@ -48,6 +48,12 @@ export class TurnBudget {
     return this.#bytes < this.#maxBytes && this.#workedMs < MAX_WORK_MS;
   }
 
+  /** Looks at the clock first: for work that takes time and makes few bytes. */
+  readonly hasRoomNow = (): boolean => {
+    this.#countTime();
+    return this.hasRoom;
+  };
+
   /**
    * Calls `run` in a later turn. Call this only if there is no room.
    *

@@ -54,7 +54,6 @@ export class NewsStream {
   readonly #isOutOfTouch: () => boolean;
   #isNew = true;
   #hasNews = false;
-  #isLooking = false;
   #isOver = false;
   #failure: string | undefined;
 
@@ -69,11 +68,6 @@ export class NewsStream {
   /** Whether there is something to take. */
   get hasNews(): boolean {
     return this.#isNew || this.#hasNews;
-  }
-
-  /** Whether the machine has much to look through, and did only a part of it the last time. */
-  get isLooking(): boolean {
-    return this.#isLooking;
   }
 
   get isOver(): boolean {
@@ -104,11 +98,10 @@ export class NewsStream {
     this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;
-    this.#isLooking = false;
-    while (sizeBytes < RESPONSE_BYTES && !isDrained && !this.#isLooking) {
+    while (sizeBytes < RESPONSE_BYTES && !isDrained) {
       const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
-      else if (checkedLength(next, "it") === 0) this.#isLooking = true;
+      else if (checkedLength(next, "it") === 0) break; // the machine has much to look through
       else {
         news.push(next);
         sizeBytes += next.length;

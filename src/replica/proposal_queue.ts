@@ -26,6 +26,8 @@ export class ProposalQueue<Asker> {
   readonly #arena = new ByteArena();
   readonly #batch = new BatchWriter();
   #writes = new Writes<Asker>();
+  /** Of the commands in `#batch`. */
+  #weight = 0;
   #proposals: Proposal[] = [];
   #bytes = 0;
   #length = 0;
@@ -54,12 +56,13 @@ export class ProposalQueue<Asker> {
   /**
    * Adds the commands of a request. They go into one entry, so that all are committed, or none.
    *
-   * @param maxCommands how many the entry may have with those of other requests
+   * @param maxCommands how many the entry may have with those of other requests; a heavy one counts for several
    */
   add(asker: Asker, request: Write, own: OwnRequests | undefined, maxCommands: number): void {
     const count = requestCountOf(request);
     const batch = this.#batch;
-    const isFull = this.#writes.commandCount + count > maxCommands;
+    const weight = request.type === "SubmitRequest" ? own?.weightOf(request.command) ?? 1 : count;
+    const isFull = this.#weight + weight > maxCommands;
     if (isFull || batch.length + bytesOf(request) > FULL_BATCH_BYTES) this.#closeBatch();
     for (let place = 0; place < count; place++) {
       const writer = batch.begin();
@@ -68,6 +71,7 @@ export class ProposalQueue<Asker> {
       else own?.writeCommand(writer, request, place);
       this.#bytes += batch.end();
     }
+    this.#weight += weight;
     this.#length += count;
     this.#writes.add(asker, request.type, count);
   }
@@ -113,6 +117,7 @@ export class ProposalQueue<Asker> {
     this.#proposals.push(count === undefined ? { token, data } : { token, count, data });
     this.#byToken.set(token, this.#writes);
     this.#writes = new Writes();
+    this.#weight = 0;
   }
 
   #hasRoomForBatch(): boolean {

@@ -18,6 +18,7 @@ const MAX_READS_PER_FLUSH = 1_024;
 export class ReadRequests<Asker> {
   readonly #desk: RequestDesk<Asker>;
   readonly #hasRoomForAnswers: () => boolean;
+  readonly #isTurnLong: () => boolean;
   readonly #queue: ReadQueue<Asker>;
   /**
    * Memory for gets that wait: the next request overwrites the bytes of the one before. Questions get their own, because a
@@ -26,9 +27,10 @@ export class ReadRequests<Asker> {
   readonly #keys = new ByteArena();
   #leftInFlush = MAX_READS_PER_FLUSH;
 
-  constructor(desk: RequestDesk<Asker>, hasRoomForAnswers: () => boolean) {
+  constructor(desk: RequestDesk<Asker>, hasRoomForAnswers: () => boolean, isTurnLong: () => boolean) {
     this.#desk = desk;
     this.#hasRoomForAnswers = hasRoomForAnswers;
+    this.#isTurnLong = isTurnLong;
     this.#queue = new ReadQueue(desk.raft, desk.nextToken);
   }
 
@@ -99,6 +101,8 @@ export class ReadRequests<Asker> {
       this.#leftInFlush -= run.reads.length;
       this.#desk.store.ownRequests?.prepare?.(run.reads);
       run.reads.forEach((read, place) => this.#answerFromHere(run.askers[place] as Asker, read, isCurrent));
+      // Bytes do not show all the work: an answer that turns out long is dropped, and made later.
+      if (this.#queue.hasReadable && this.#isTurnLong()) this.#leftInFlush = 0;
     }
   }
 

@@ -43,9 +43,6 @@ import { TimePassing } from "./time_passing.ts";
 import { wholeMessageOf } from "./unloaded_entries.ts";
 import type { WaitingRequest } from "./waiting_writes.ts";
 
-/** This many entries take some ten milliseconds, where no clock is asked. Then other inputs have their turn. */
-const MAX_APPLIED_PER_FLUSH = 4_096;
-
 const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
 
 /**
@@ -71,7 +68,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   #clockMs: number;
   /** When it wants to be woken, as of the last flush; `Infinity` before it and after it was woken. */
   #dueMs = Infinity;
-  #flushedCommitIndex = 0;
+  readonly #isTurnLong = (): boolean => this.#output.isTurnLong?.() === true;
 
   constructor(
     options: ReplicaOptions<State>,
@@ -112,6 +109,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       maxUncommittedBatches: options.maxUncommittedBatches,
       isDiskFull: () => this.#batches.isFull,
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
+      isTurnLong: this.#isTurnLong,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
       snapshotWarnings: () => [...this.#snapshots.warnings, ...this.#receiving.warningsAt(store.lastApplied)],
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
@@ -274,11 +272,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
-    const newCount = Math.max(0, this.#raft.commitIndex - this.#flushedCommitIndex);
-    const upTo = this.#store.lastApplied + newCount + MAX_APPLIED_PER_FLUSH;
-    while (this.#perform() && this.#mayGoOn(upTo));
-    this.#flushedCommitIndex = this.#raft.commitIndex;
+    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
+    while (this.#perform() && this.#mayGoOn());
+    this.#pace.endFlush(this.#raft.commitIndex);
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
@@ -294,10 +290,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    * Once all is applied, by entries or by a snapshot, the waiting requests get their answers now: nobody asks for
    * another flush.
    */
-  #mayGoOn(upTo: number): boolean {
+  #mayGoOn(): boolean {
     const { lastApplied } = this.#store;
-    return lastApplied >= this.#raft.commitIndex ||
-      (lastApplied < upTo && this.#output.isTurnLong?.() !== true);
+    return lastApplied >= this.#raft.commitIndex || this.#pace.mayGoOn(lastApplied, this.#isTurnLong);
   }
 
   /** A leader without room is of little use. */
@@ -336,7 +331,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** Sends what may be sent, and queues what must become durable. */
   #begin(): Ready {
-    const ready = this.#raft.ready(this.#pace.count);
+    const ready = this.#raft.ready(1); // one batch at a time: each may take milliseconds
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);

@@ -32,6 +32,7 @@ export interface RequestsOptions<Asker> extends Omit<RequestDesk<Asker>, "nextTo
   /** With this many under way, the next batch gathers writes until one of them is committed. */
   readonly maxUncommittedBatches: number;
   readonly hasRoomForAnswers: () => boolean;
+  readonly isTurnLong: () => boolean;
   readonly hostFacts: () => HostFacts;
   readonly snapshotWarnings: () => readonly string[];
   readonly requestSnapshot: (asker: Asker) => void;
@@ -61,7 +62,7 @@ export class Requests<Asker> {
       refusalOfMore: () => this.#refusalOfMore(),
     };
     this.writes = new WriteRequests(desk, options.maxUncommittedBatches);
-    this.reads = new ReadRequests(desk, options.hasRoomForAnswers);
+    this.reads = new ReadRequests(desk, options.hasRoomForAnswers, options.isTurnLong);
     this.cluster = new ClusterRequests(desk);
   }
 

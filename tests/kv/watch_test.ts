@@ -212,17 +212,56 @@ Deno.test("ten thousand watches cost nothing after they have ended", () => {
   assertEquals(watchers.reduce((sum, { calls }) => sum + calls, 0), 2);
 });
 
-Deno.test("whoever has much to look through does it in parts, and then hears what there is", () => {
+for (const [among, every] of [["none", 40], ["few", 1]] as const) {
+  Deno.test(`a watcher makes pauses among many changes of which ${among} are news, and hears all`, () => {
+    const machine = new KeyValueMachine();
+    const others = atomic(Array.from({ length: 1_000 }, (_, i) => set(`other ${i}`)));
+    for (let round = 1; round <= 40; round++) {
+      apply(machine, 2 * round, others);
+      if (round % every === 0) apply(machine, 2 * round + 1, atomic([set("mine")]));
+    }
+    const question = questionOf("watch", { ...NO_WATCH, keys: [bytes("mine")], afterVersion: 1 });
+    const subscription = machine.subscribe(question, () => {});
+    const taken = Array.from({ length: 100 }, () => subscription.next()).filter((news) => news !== undefined);
+    const pauseCount = taken.filter(({ length }) => length === 0).length;
+    assert(pauseCount >= 4, `${pauseCount} pauses`);
+    assertEquals(taken.length - pauseCount, 40 / every);
+  });
+}
+
+Deno.test("a watch of several keys and ranges hears of exactly those, in its own space", () => {
+  const bound = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
+  const keys = fc.uniqueArray(bound.filter((key) => key !== ""), { minLength: 1 });
+  fc.assert(fc.property(keys, fc.array(fc.tuple(bound, bound)), keys, (single, bounds, written) => {
+    const machine = new KeyValueMachine();
+    for (const [at, space] of ["d", "", "dd"].entries()) {
+      apply(machine, 2 + at, atomic(written.map((key) => set(key)), { space }));
+    }
+    const ranges = bounds.map(([from, before]) => ({ from: bytes(from), before: bytes(before) }));
+    const watcher = new Watcher(machine, { space: "d", keys: single.map(bytes), ranges, afterVersion: 1 });
+    const isWatched = (key: string) =>
+      single.includes(key) || bounds.some(([from, before]) => from <= key && (before === "" || key < before));
+    assertEquals(watcher.take(), written.filter(isWatched).map((key) => `2 set ${key}=`));
+  }));
+});
+
+Deno.test("the end of a lease is told at once, however many other pairs have expired", () => {
   const machine = new KeyValueMachine();
-  apply(machine, 1, atomic([set("first")]));
-  for (let index = 2; index < 10; index++) {
-    apply(machine, index, atomic(Array.from({ length: 1_000 }, (_, i) => set(`other ${i}`))));
+  apply(machine, 1, commandOf("grantLease", { ttlMs: 10 }));
+  apply(machine, 2, atomic([set("lock", "", { lease: 1 })]));
+  apply(machine, 3, atomic(Array.from({ length: 1_000 }, (_, i) => set(`${i}`, "", { ttlMs: 5 }))));
+  const watcher = new Watcher(machine, { keys: [bytes("lock")] });
+  apply(machine, 4, atomic([]), 10);
+  assertEquals(watcher.take(), ["4 expired lock"]);
+});
+
+Deno.test("pairs that expire go as fast as writers set new ones, and each end is told", () => {
+  const machine = new KeyValueMachine();
+  const watcher = new Watcher(machine, {});
+  for (let index = 1; index <= 10; index++) {
+    const sets = Array.from({ length: 1_000 }, (_, i) => set(`${index}/${i}`, "", { ttlMs: 5 }));
+    apply(machine, index, atomic(sets), 10 * index);
+    assertEquals(machine.itemCount, 1_000);
   }
-  apply(machine, 10, atomic([set("mine")]));
-  const question = questionOf("watch", { ...NO_WATCH, keys: [bytes("mine")], afterVersion: 1 });
-  const subscription = machine.subscribe(question, () => {});
-  const lengths = Array.from({ length: 6 }, () => subscription.next()?.length);
-  assertEquals(lengths.slice(0, 4), [0, 0, 0, 0]);
-  assert((lengths[4] ?? 0) > 0);
-  assertEquals(lengths[5], undefined);
+  assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
 });

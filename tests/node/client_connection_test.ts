@@ -335,3 +335,25 @@ Deno.test("AnswerBuffers keeps 4 MiB of free buffers at most, and no very long o
   const kept = writers.map(() => buffers.take().capacity).filter((bytes) => bytes > 0);
   assertEquals([kept.length, Math.max(...kept) < 200_000], [40, true]);
 });
+
+testOnLoopback("answers that are short and slow to make get a turn each, and all arrive", async () => {
+  using pair = await SocketPair.open();
+  let [nowMs, turn] = [0, 0];
+  const after = (ms: number, run: () => void) =>
+    PLATFORM.after(ms, () => {
+      turn++;
+      run();
+    });
+  const client = connectionOn(pair, { budget: new TurnBudget(Infinity, { now: () => nowMs, after }) });
+  function* slowly(): Generator<ClientResponse> {
+    nowMs += 5;
+    yield pong(turn);
+  }
+  for (const id of ["a", "b", "c"]) {
+    client.expectAnswer();
+    answer(client, id, slowly());
+  }
+  await told((done) => client.whenAnswered(done));
+  pair.near.close();
+  assertEquals(pongsIn(await readToEnd(pair.far)), ["a: 0", "b: 1", "c: 2"]);
+});

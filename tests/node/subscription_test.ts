@@ -72,9 +72,9 @@ class World {
 }
 
 /** What there is to read, by transaction. */
-function told(subscriptions: Subscriptions, maxBytes = 1024 * 1024): string[] {
+function told(subscriptions: Subscriptions, maxBytes = 1024 * 1024, hasTime = true): string[] {
   const writer = new ByteWriter();
-  subscriptions.fill(writer, maxBytes);
+  subscriptions.fill(writer, maxBytes, () => hasTime);
   return toldIn(writer.finish());
 }
 
@@ -94,6 +94,13 @@ function keysIn(news: Uint8Array): string[] {
   const { changes, goneUpTo } = NEWS.read(new ByteReader(news));
   return goneUpTo > 0 ? ["gone"] : changes.map(({ key }) => decoder.decode(key));
 }
+
+Deno.test("without time, subscriptions are served one by one", () => {
+  const world = new World();
+  const subscriptions = new Subscriptions(world.timers);
+  for (const id of ["a", "b"]) subscriptions.add(id, world.news(), () => {});
+  assertEquals([1, 2, 3].map(() => told(subscriptions, Infinity, false)), [["a"], ["b"], []]);
+});
 
 Deno.test("whoever subscribes is answered at once, then when something happens, and now and then if nothing does", () => {
   const world = new World();

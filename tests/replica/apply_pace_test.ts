@@ -1,6 +1,7 @@
 /** A slow state machine gets few commands at a time, so that its node still hears the others. */
 import { assertEquals } from "@std/assert";
 import { ApplyPace } from "../../src/replica/apply_pace.ts";
+import { atomic, commandOf, mutation } from "../kv/store_commands.ts";
 import { Fixture } from "./fixture.ts";
 
 /** The counts after each of some goes, in which the machine gets as many commands as it may. */
@@ -71,4 +72,45 @@ Deno.test("a leader sends heartbeats while it works through a backlog, though ea
   for (let turn = 0; turn < 2; turn++) fixture.standStill(0);
   assertEquals(fixture.replica.view().lastApplied < 21, true, "there is still a backlog");
   assertEquals(fixture.sent.filter(({ to }) => to === 3).length, 2);
+});
+
+const ALL = { space: "", from: new Uint8Array(), before: new Uint8Array() };
+const sets = (count: number) => atomic(Array.from({ length: count }, (_, i) => mutation("set", `${i}`)));
+const BATCHES: readonly [string, Uint8Array, number[]][] = [
+  ["deletes of a range", commandOf("deleteSome", ALL), [1, 1, 1, 1]],
+  ["atomics that delete a range", atomic([mutation("deleteRange", "")]), [1, 1, 1, 1]],
+  ["ends of leases", commandOf("endLease", { lease: 1 }), [1, 1, 1, 1]],
+  ["atomics of 1,000 keys", sets(1_000), [1, 1, 1, 1]],
+  ["atomics of 200 keys", sets(200), [2, 2]],
+  ["atomics of one key", sets(1), [4]],
+];
+for (const [what, command, counts] of BATCHES) {
+  Deno.test(`four ${what} come in batches of ${counts[0]}, and a long turn ends after a slow batch`, () => {
+    const fixture = new Fixture([1, 2, 3]);
+    fixture.leadSettled();
+    for (const sequence of [1, 2, 3, 4]) {
+      const session = { clientId: new Uint8Array(16), sequence, answeredUpTo: 0 };
+      fixture.replica.request(`w${sequence}`, { type: "SubmitRequest", ...session, command });
+    }
+    fixture.replica.flush();
+    assertEquals(fixture.replica.view().log.slice(1, 5).map(({ count }) => count ?? 1), counts);
+    fixture.msPerCommand = 5;
+    fixture.isTurnLong = true;
+    fixture.acknowledge(5);
+    assertEquals(fixture.replica.view().lastApplied - 1, counts[0]);
+  });
+}
+
+Deno.test("a long turn answers some of the reads that wait, and asks for another turn at once", () => {
+  const fixture = new Fixture([1, 2, 3], 200);
+  fixture.leadSettled();
+  for (let i = 0; i < 100; i++) {
+    fixture.replica.request(`r${i}`, { type: "GetRequest", key: Uint8Array.of(1), mode: "leader" });
+  }
+  fixture.replica.flush();
+  fixture.isTurnLong = true;
+  fixture.acknowledge(1);
+  assertEquals([fixture.answers.size, fixture.replica.nextWakeMs()], [64, fixture.nowMs]);
+  fixture.replica.flush();
+  assertEquals(fixture.answers.size, 100);
 });

@@ -1,0 +1,132 @@
+/**
+ * Whether large but ordinary use holds up the nodes: their longest turns, and the elections that these cost. Three nodes
+ * on loopback, default settings. Linux only.
+ *
+ *     deno run -A bench/large_use.ts [A PART OF A NAME]
+ *
+ * @module
+ */
+import Table from "cli-table3";
+import { connect, type DraftyStore, type Lifetime, type Watched } from "../src/client/mod.ts";
+import { TestCluster } from "../tests/chaos/cluster.ts";
+import { sleep } from "../tests/chaos/waiting.ts";
+import { LONG_MS, standstillsIn } from "./watched_node.ts";
+
+/** Prepares the store, and returns what is measured. That may return a remark. */
+type Use = (store: DraftyStore) => Promise<() => Promise<unknown>>;
+
+const LIMIT_MS = 30_000;
+
+function times<Result>(count: number, work: (number: number) => Promise<Result>): Promise<Result[]> {
+  return Promise.all(Array.from({ length: count }, (_, number) => work(number)));
+}
+
+/** Sets 1,000 keys in one atomic. */
+function setThousand(store: DraftyStore, prefix: string, lifetime?: Lifetime): Promise<unknown> {
+  const atomic = store.atomic();
+  for (let i = 0; i < 1_000; i++) atomic.set(`${prefix}${i}`, "v", lifetime);
+  return atomic.commit();
+}
+
+async function fill(store: DraftyStore, thousands: number, lifetime?: Lifetime): Promise<void> {
+  for (let i = 0; i < thousands; i++) await setThousand(store, `${i >> 1}/${i}/`, lifetime);
+}
+
+/** After these, a leader takes its machine for quick again. */
+async function putSome(store: DraftyStore): Promise<void> {
+  for (let round = 0; round < 20; round++) await times(50, (i) => store.put(`some/${i}`, "v"));
+}
+
+async function hear(store: DraftyStore, watched: Watched, after: string, count = 1): Promise<void> {
+  let left = count;
+  for await (const _ of store.watch(watched, { after, signal: AbortSignal.timeout(LIMIT_MS) })) {
+    if (--left === 0) return;
+  }
+  throw new Error("news is missing");
+}
+
+const USES: Readonly<Record<string, Use>> = {
+  "1,000 watches resume 20,000 changes back": async (store) => {
+    const { version } = await store.put("k", "v");
+    await fill(store, 20);
+    await setThousand(store, "w/");
+    return () => times(1_000, (i) => hear(store, { keys: [`w/${i}`] }, version));
+  },
+  "one atomic for 1,000 watches": async (store) => {
+    const { version } = await store.put("k", "v");
+    const heard = times(1_000, (i) => hear(store, { keys: [`w/${i}`] }, version));
+    await sleep(1_000);
+    return () => Promise.all([heard, setThousand(store, "w/")]);
+  },
+  "20 watches hear 20,000 puts each": async (store) => {
+    const { version } = await store.put("k", "v");
+    return () =>
+      Promise.all([times(20, () => hear(store, {}, version, 20_000)), times(20, () => putSome(store))]);
+  },
+  "200 deletes of 2,000 keys": async (store) => {
+    await fill(store, 400);
+    await putSome(store);
+    return () => times(200, (i) => store.deleteRange({ prefix: `${i}/` }));
+  },
+  "500 leases end after one of 300,000 keys": async (store) => {
+    const leases = await times(501, () => store.lease({ ttlMs: 600_000 }));
+    await fill(store, 300, { lease: leases[0] });
+    await putSome(store);
+    return () => Promise.all(leases.map((lease) => lease.end()));
+  },
+  "200 counts while 300,000 keys go": async (store) => {
+    const lease = await store.lease({ ttlMs: 600_000 });
+    await fill(store, 300, { lease });
+    await putSome(store);
+    await lease.end();
+    return () => times(200, () => store.count({ prefix: "some/" }));
+  },
+  "200 lists of 990 databases": async (store) => {
+    for (let i = 0; i < 990; i++) await store.database(`d${i}`).put(["k"], "v");
+    return () => times(200, () => store.databases());
+  },
+  "400,000 keys that live for 100 ms": async (store) => {
+    await putSome(store);
+    return async () => {
+      await times(8, async (writer) => {
+        for (let i = 0; i < 50; i++) {
+          await setThousand(store, `${writer}/${i}/`, { ttlMs: 100 });
+        }
+      });
+      return `${(await store.cluster.status()).keyCount} still held`;
+    };
+  },
+};
+
+async function termOf(cluster: TestCluster): Promise<number> {
+  await cluster.waitForLeader();
+  return Math.max(...(await cluster.statuses()).map(({ term }) => term));
+}
+
+async function measure(use: Use): Promise<(string | number)[]> {
+  await using cluster = new TestCluster();
+  const program = `${import.meta.dirname}/watched_node.ts`;
+  for (const node of cluster.nodes) Object.assign(node, { program, permissions: ["--allow-all"] });
+  await cluster.startAll();
+  await using store = await connect({ servers: cluster.servers, timeoutMs: LIMIT_MS });
+  const work = await use(store);
+  const [term, sinceMs] = [await termOf(cluster), Date.now()];
+  const remark = await work().catch((error) => `failed: ${error.code ?? error.message}`);
+  const tookMs = Date.now() - sinceMs;
+  await sleep(500); // followers apply later
+  const elections = await termOf(cluster).then((newest) => newest - term, () => "no leader");
+  const turns = cluster.nodes.flatMap(({ log }) => standstillsIn(log, sinceMs, Date.now()));
+  const longestMs = Math.max(...turns.map(({ workedMs }) => workedMs));
+  const longest = longestMs > LONG_MS ? longestMs.toFixed(0) : `≤ ${LONG_MS}`;
+  return [(tookMs / 1_000).toFixed(2), longest, elections, typeof remark === "string" ? remark : ""];
+}
+
+if (import.meta.main) {
+  const head = ["", "seconds", "longest turn, ms of work", "elections", ""];
+  const table = new Table({ head, style: { head: [], border: [], compact: true } });
+  for (const [name, use] of Object.entries(USES).filter(([name]) => name.includes(Deno.args[0] ?? ""))) {
+    console.error(`${name} …`);
+    table.push([name, ...await measure(use)]);
+  }
+  console.log(table.toString());
+}

@@ -1,0 +1,68 @@
+/**
+ * Which changes one watch wants. After a change of leaders, a thousand watches each look through the same recent
+ * changes. So this looks at the bytes where they lie, and makes no object.
+ *
+ * @module
+ */
+import type { Watch } from "../../packraft/mod.ts";
+import { isBeforeEnd } from "../../packraft/byte_order.ts";
+import type { WantedChanges } from "./change_log.ts";
+import { keyHash } from "./key_index.ts";
+import { keyLengthAt, startOfKey } from "./pair_records.ts";
+import { disjoint, type KeyRange } from "./range_tree.ts";
+
+const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
+const encoder = new TextEncoder();
+
+export class WatchedKeys implements WantedChanges {
+  /** Of its single keys. */
+  readonly hashes: readonly number[];
+  /** In order, and without overlap. */
+  readonly ranges: readonly KeyRange[];
+  afterVersion: number;
+  readonly #keys: readonly Uint8Array[];
+  readonly #space: Uint8Array;
+
+  /** A watch that names nothing is for all keys. */
+  constructor({ space, keys, ranges, afterVersion }: Watch, hashSeed: number) {
+    this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
+    this.ranges = keys.length + ranges.length === 0
+      ? [ALL]
+      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
+    this.afterVersion = afterVersion;
+    this.#keys = keys;
+    this.#space = encoder.encode(space);
+  }
+
+  hasSpace(bytes: Uint8Array, start: number, length: number): boolean {
+    return compareAt(bytes, start, length, this.#space) === 0;
+  }
+
+  hasKey(hash: number, bytes: Uint8Array, pairStart: number): boolean {
+    const length = keyLengthAt(bytes, pairStart);
+    const start = pairStart + startOfKey(length);
+    for (let i = 0; i < this.hashes.length; i++) {
+      if (this.hashes[i] === hash && compareAt(bytes, start, length, this.#keys[i] as Uint8Array) === 0) {
+        return true;
+      }
+    }
+    for (let low = 0, high = this.ranges.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      const { from, before } = this.ranges[middle] as KeyRange;
+      if (compareAt(bytes, start, length, from) < 0) high = middle;
+      else if (before.length > 0 && compareAt(bytes, start, length, before) >= 0) low = middle + 1;
+      else return true;
+    }
+    return false;
+  }
+}
+
+/** Below 0 if that part of `bytes` comes before `other`, above 0 if after. */
+function compareAt(bytes: Uint8Array, start: number, length: number, other: Uint8Array): number {
+  const shorter = Math.min(length, other.length);
+  for (let i = 0; i < shorter; i++) {
+    const difference = (bytes[start + i] ?? 0) - (other[i] ?? 0);
+    if (difference !== 0) return difference;
+  }
+  return length - other.length;
+}
