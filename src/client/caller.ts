@@ -196,7 +196,7 @@ export class Caller {
     return new Pursuit(
       this.#shared,
       call,
-      new Progress(isWrite(call.request), servers, () => platform.random()),
+      new Progress(isWrite(call.request), servers, () => platform.random(), needsLeader(call.request)),
     );
   }
 }

@@ -61,7 +61,7 @@ export type Outcome =
   | Exclude<Attempt, { kind: "answered" }>;
 
 /** What later attempts should know of a failure: that the time ran out, or why no connection can succeed. */
-type Cause = "silence" | ClientError;
+type Cause = "silence" | "slowness" | ClientError;
 
 interface Waiting {
   /** The position in the order of requests on this connection, from 1. */
@@ -369,7 +369,7 @@ export class Connection implements StreamEvents {
       // A node that has said something else meanwhile is only slow.
       const hasSpoken = this.#hasHeard && this.#heardMs + waiting.limitMs > waiting.expiresMs;
       const reason = `no answer in ${Math.round(waiting.limitMs)} ms`;
-      waiting.settle(this.#unansweredOf(waiting, reason, hasSpoken ? undefined : "silence"));
+      waiting.settle(this.#unansweredOf(waiting, reason, hasSpoken ? "slowness" : "silence"));
       // Requests with little time never wait long enough to show that the connection is dead.
       if (!hasSpoken) this.#probe(nowMs);
     }
@@ -416,7 +416,8 @@ export class Connection implements StreamEvents {
 
   #unansweredOf(waiting: Waiting, reason: string, cause?: Cause): Outcome {
     const isSilence = cause === "silence";
-    if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason, isSilence };
+    const isLate = isSilence || cause === "slowness";
+    if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason, isSilence, isLate };
     if (cause instanceof ClientError) return { kind: "hopeless", reason, error: cause };
     return { kind: "unreachable", reason, isSilence };
   }

@@ -32,8 +32,13 @@ export type Attempt =
   | { readonly kind: "unreachable"; readonly reason: string; readonly isSilence?: boolean }
   /** No connection was made, and a retry cannot help: this program may not connect there, or its options are wrong. */
   | { readonly kind: "hopeless"; readonly reason: string; readonly error: ClientError }
-  /** The request was sent. Then the connection broke, or no answer came in time. */
-  | { readonly kind: "unanswered"; readonly reason: string; readonly isSilence?: boolean };
+  /** The request was sent. Then the connection broke, or no answer came in time (`isLate`). */
+  | {
+    readonly kind: "unanswered";
+    readonly reason: string;
+    readonly isLate?: boolean;
+    readonly isSilence?: boolean;
+  };
 
 /** What to do next. */
 export type Decision =
@@ -60,6 +65,8 @@ export function doesNotLead(attempt: Attempt): boolean {
 
 /** Limits how many redirects the client follows in a row; no cluster has so many nodes. */
 const MAX_REDIRECTS_IN_A_ROW = 10;
+/** After so many refusals a read leaves a busy node. Not at once: the next one may be frozen. */
+const MAX_BUSY_ANSWERS = 4;
 const MIN_PAUSE_MS = 10;
 const MAX_PAUSE_MS = 20;
 /**
@@ -73,18 +80,21 @@ const MAX_LATE_PAUSE_MS = 250;
 /** The state of one request through its attempts. */
 export class RequestProgress {
   readonly #isWrite: boolean;
+  readonly #isForLeader: boolean;
   readonly #servers: readonly ServerAddress[];
   readonly #random: () => number;
   readonly #triedSincePause = new Set<string>();
   /** Servers that belong to another cluster. */
   readonly #strangers = new Set<string>();
   #redirectsInARow = 0;
+  #busyCount = 0;
   #pauseCount = 0;
   #pausedMs = 0;
   #mayHaveTakenEffect = false;
 
   /** @param servers the servers known from the start; at least one */
-  constructor(isWrite: boolean, servers: readonly ServerAddress[], random: () => number) {
+  constructor(isWrite: boolean, servers: readonly ServerAddress[], random: () => number, isForLeader = true) {
+    this.#isForLeader = isForLeader;
     this.#isWrite = isWrite;
     this.#servers = servers;
     this.#random = random;
@@ -154,8 +164,8 @@ export class RequestProgress {
         }
         return { ...this.#pause(server), pauseMs: response.retryAfterMs };
       case "busy": {
-        // Another node may have time for a read.
-        const next = this.#isWrite ? server : this.#listedAfter(server);
+        const stays = this.#isForLeader || ++this.#busyCount % MAX_BUSY_ANSWERS > 0;
+        const next = stays ? server : this.#listedAfter(server);
         return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
       }
       case "notNow":

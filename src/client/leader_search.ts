@@ -16,15 +16,15 @@ export interface Seeker {
 
 type Clock = Timers & Pick<EventPlatform, "now">;
 
-export class LeaderSearch {
+export class LeaderSearch<Request extends Seeker = Seeker> {
   readonly #clock: Clock;
   readonly #sleepers: Sleepers;
   #leader: ServerAddress | undefined;
   /** The request that looks for the leader. There is none while the leader is known. */
-  #scout: Seeker | undefined;
+  #scout: Request | undefined;
   /** The requests that wait for the scout, and what wakes each. */
-  readonly #waiting = new Map<Seeker, () => void>();
-  #onAwaited: (() => void) | undefined;
+  readonly #waiting = new Map<Request, () => void>();
+  #onAwaited: ((waiting: Request) => boolean) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -57,7 +57,7 @@ export class LeaderSearch {
    * Makes `request` wait for `pauseMs`. If another request looks for the leader, it waits instead until that one has
    * found something or hands the search over. It never waits longer than `maxMs`.
    */
-  pause(request: Seeker, pauseMs: number, maxMs: number, goOn: () => void): void {
+  pause(request: Request, pauseMs: number, maxMs: number, goOn: () => void): void {
     if (this.#leader === undefined) this.#scout ??= request;
     if (!this.isUnderWay || this.#scout === request) return this.sleep(Math.min(pauseMs, maxMs), goOn);
     const wake = this.#sleepers.add(maxMs, () => {
@@ -65,14 +65,15 @@ export class LeaderSearch {
       goOn();
     });
     this.#waiting.set(request, wake);
-    this.#maybeTellScout();
+    if (this.#onAwaited?.(request) === true) this.#onAwaited = undefined;
   }
 
-  /** Calls `run` once, as soon as another request waits for this one's search. It replaces an earlier `run`. */
-  whenAwaited(request: Seeker, run: () => void): void {
-    if (this.#scout !== request) return;
-    this.#onAwaited = run;
-    this.#maybeTellScout();
+  /** Tells the scout of each request that waits for it, now or later, until `tell` returns true or is replaced. */
+  whenAwaited(scout: Request, tell: (waiting: Request) => boolean): void {
+    if (this.#scout !== scout) return;
+    this.#onAwaited = undefined;
+    for (const request of this.#waiting.keys()) if (tell(request)) return;
+    this.#onAwaited = tell;
   }
 
   /** Calls `goOn` after `ms`, or when a leader is found or the search ends. */
@@ -81,7 +82,7 @@ export class LeaderSearch {
   }
 
   /** `request` is over. If it looked for the leader, another request takes over the search. */
-  ended(request: Seeker): void {
+  ended(request: Request): void {
     if (this.#scout !== request) return;
     this.#onAwaited = undefined;
     const nowMs = this.#clock.now();
@@ -95,19 +96,12 @@ export class LeaderSearch {
     this.#sleepers.wakeAll();
   }
 
-  #maybeTellScout(): void {
-    if (this.#waiting.size === 0) return;
-    const run = this.#onAwaited;
-    this.#onAwaited = undefined;
-    run?.();
-  }
-
   /**
    * Wakes and returns the request that has the most time left. The oldest would give up a moment later, and the next one
    * too. Requests that have given up are woken as well, so that they end.
    */
-  #wakeSuccessor(nowMs: number): Seeker | undefined {
-    let successor: Seeker | undefined;
+  #wakeSuccessor(nowMs: number): Request | undefined {
+    let successor: Request | undefined;
     for (const [request, wake] of this.#waiting) {
       if (hasGivenUp(request, nowMs)) wake();
       else if (request.limits.deadlineMs >= (successor?.limits.deadlineMs ?? nowMs)) successor = request;

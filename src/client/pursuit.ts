@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import { attemptOf, isFinal, needsLeader, readModeOf } from "./answers.ts";
+import { attemptOf, isFinal, isWrite, needsLeader, readModeOf } from "./answers.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, doesNotLead, isSilence, type RequestProgress } from "./decisions.ts";
@@ -36,7 +36,7 @@ export interface CallUser {
 export interface Shared {
   readonly platform: EventPlatform;
   readonly servers: Servers;
-  readonly search: LeaderSearch;
+  readonly search: LeaderSearch<Call>;
   readonly order: ServerOrder;
   readonly waitingReads: WaitingReads;
   readonly troubles: Troubles;
@@ -132,7 +132,8 @@ export class Pursuit {
       throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, outcome);
     }
     const decision = this.#progress.after(server, attempt);
-    const mayLead = attempt.kind === "unanswered" || !doesNotLead(attempt);
+    // Not after a broken connection: each ping would end the pause, and the next attempt would break at once.
+    const mayLead = attempt.kind === "unanswered" ? attempt.isLate === true : !doesNotLead(attempt);
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#noteTrouble(server, attempt);
     this.#learn(server, attempt, this.#isForLeader && decision.kind === "done");
@@ -170,7 +171,10 @@ export class Pursuit {
     if (this.#isForLeader) {
       search.pause(this.#call, ms, leftMs, attempt);
       const servers = this.#possibleLeaders.splice(0);
-      return search.whenAwaited(this.#call, () => this.#askWhoLeads(servers));
+      if (servers.length > 0) {
+        search.whenAwaited(this.#call, (other) => this.#maybeAskWhoLeads(servers, other));
+      }
+      return;
     }
     const lineUp = () =>
       this.#step(() => waitingReads.wait(this.#leftMs(), this.#call.limits.signal, attempt));
@@ -179,15 +183,19 @@ export class Pursuit {
 
   /**
    * The trouble may lie in this request: the leader takes long for it, or has no room for it. Then it would never find
-   * the leader, and all other requests would wait for it in vain.
+   * the leader, and all other requests would wait for it in vain. Returns whether it has asked.
    */
-  #askWhoLeads(servers: readonly ServerAddress[]): void {
+  #maybeAskWhoLeads(servers: readonly ServerAddress[], other: Call): boolean {
+    // A leader that cannot commit this write would only leave the outcome of others unknown too.
+    if (this.#progress.mayHaveTakenEffect && isWrite(other.request)) return false;
     const { search, order } = this.#shared;
     for (const server of servers) {
-      order.ping(server, (pong) => {
-        if (pong?.role === "leader" && search.leader === undefined) search.found(server);
+      order.ping(server, (response) => {
+        const leads = response?.type === "PingResponse" && response.role === "leader";
+        if (leads && search.leader === undefined) search.found(server);
       });
     }
+    return true;
   }
 
   #leaderOr(server: ServerAddress): ServerAddress {

@@ -63,7 +63,7 @@ export class RollCall {
       else if (this.#isUnderWay && this.#place === place) this.#ask(place + 1);
     };
     // In a later step: the connection that tells the outcome is in the middle of its own work.
-    this.#order.ping(server, (pong) => this.#platform.soon(() => goOn(pong !== undefined)));
+    this.#order.ping(server, (response) => this.#platform.soon(() => goOn(response !== undefined)));
   }
 
   /** Each server that is left gets an equal part of the time. */

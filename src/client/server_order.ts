@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponseOf } from "../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { needsLeader, readModeOf } from "./answers.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, isSilence } from "./decisions.ts";
@@ -83,13 +83,12 @@ export class ServerOrder {
     this.#findPresent();
   }
 
-  /** Asks a server whether it is there, and notes what comes of it. A refusal gives no `pong`. */
-  ping(server: ServerAddress, ended?: (pong: ClientResponseOf<"PingResponse"> | undefined) => void): void {
+  /** Asks a server whether it is there, and notes what comes of it. */
+  ping(server: ServerAddress, ended?: (response: ClientResponse | undefined) => void): void {
     if (this.#servers.isClosed) return ended?.(undefined);
     this.#servers.attempt(server, { type: "PingRequest" }, Infinity, (outcome) => {
       this.note(server, outcome);
-      const response = outcome.kind === "answered" ? outcome.responses[0] : undefined;
-      ended?.(response?.type === "PingResponse" ? response : undefined);
+      ended?.(outcome.kind === "answered" ? outcome.responses[0] : undefined);
     });
   }
 

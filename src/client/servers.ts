@@ -65,14 +65,13 @@ export class Servers {
     pages?: PageQueue,
   ): void {
     // A snapshot may use all the time that is left: another node would only begin another snapshot.
-    const limitMs = request.type === "SnapshotRequest"
-      ? leftMs
-      : Math.min(leftMs, this.#options.attemptTimeoutMs);
+    const isSnapshot = request.type === "SnapshotRequest";
+    const limitMs = isSnapshot ? leftMs : Math.min(leftMs, this.#options.attemptTimeoutMs);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A long answer gets a connection of its own, so that other requests do not wait behind it and the client can end
-    // it. News comes in small pieces and can be ended separately.
+    // it. News comes in small pieces and can be ended separately. A snapshot must outlast the limits of others.
     const isForNews = request.type === "SubscribeRequest";
-    const isOneShot = this.#options.isOneShot || (pages !== undefined && !isForNews);
+    const isOneShot = this.#options.isOneShot || isSnapshot || (pages !== undefined && !isForNews);
     const connection = isOneShot ? this.#connect(server) : this.#connectionTo(server);
     if (isOneShot) this.#oneShots.add(connection);
     try {

@@ -33,7 +33,7 @@ export class FakeCluster implements EventPlatform {
   leader = 3;
   answerMs = 1;
   /** What a node does instead of its usual answer, if anything. */
-  override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | undefined;
+  override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | "close" | undefined;
   #lossCount = 0;
 
   constructor({ isOneShot = false } = {}) {
@@ -71,6 +71,7 @@ export class FakeCluster implements EventPlatform {
         if (this.frozen.includes(node) || lossCount < this.#lossCount) continue;
         const message = this.override?.(node, packet.message) ?? this.#responseOf(node, packet.message);
         if (message === "silence") continue;
+        if (message === "close") return this.#queue.after(this.answerMs, () => events?.came(null));
         const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
         this.#queue.after(this.answerMs, () => {
           buffer.set(frame);

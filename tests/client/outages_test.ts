@@ -5,6 +5,9 @@ import { assert, assertEquals } from "@std/assert";
 import { FakeCluster, GET, GET_ANY, GET_STALE, HASTY } from "./fake_cluster.ts";
 import { errorResponse } from "./fake_server.ts";
 
+const SESSION = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+const DELETE = { type: "DeleteRequest", ...SESSION, key: GET.key } as const;
+
 Deno.test("hasty calls of a new client get past frozen servers, and share the pings for that", () => {
   const cluster = new FakeCluster();
   cluster.frozen = [1, 2];
@@ -246,11 +249,8 @@ for (const trouble of ["silence", "busy", "noSpace"] as const) {
     const cluster = new FakeCluster();
     const response = trouble === "silence" ? trouble : errorResponse(trouble, { retryAfterMs: 100 });
     cluster.override = (node, { type }) => node === 3 && type === "DeleteRequest" ? response : undefined;
-    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
     const troubled = [1_400, 1_100].map((passedMs) => {
-      const ends = cluster.begin(1, { type: "DeleteRequest", ...session, key: GET.key }, {
-        timeoutMs: 30_000,
-      });
+      const ends = cluster.begin(1, DELETE, { timeoutMs: 30_000 });
       cluster.pass(passedMs);
       return ends;
     });
@@ -259,7 +259,7 @@ for (const trouble of ["silence", "busy", "noSpace"] as const) {
   });
 }
 
-for (const read of [GET, GET_ANY, GET_STALE]) {
+for (const read of [GET_ANY, GET_STALE]) {
   Deno.test(`reads in mode "${read.mode}" leave a busy follower`, () => {
     const cluster = new FakeCluster();
     cluster.override = (node) => node === 1 ? errorResponse("busy", { retryAfterMs: 100 }) : undefined;
@@ -267,9 +267,37 @@ for (const read of [GET, GET_ANY, GET_STALE]) {
   });
 }
 
-Deno.test("a hasty call does not begin at a server that has refused the ping", () => {
+Deno.test("one refusal does not send a read on to a frozen node", () => {
   const cluster = new FakeCluster();
-  cluster.override = (node) => node === 1 ? errorResponse("otherCluster") : undefined;
+  cluster.override = (_, { type }) =>
+    cluster.now() < 50 && type === "GetRequest" ? errorResponse("busy", { retryAfterMs: 100 }) : undefined;
   cluster.frozen = [2];
-  assertEquals(cluster.call(1, GET, HASTY), ["done"]);
+  assertEquals(cluster.call(1, GET_STALE, HASTY), ["done"]);
+});
+
+Deno.test("a leader that answers pings and commits nothing gets no more writes than the one that looks for it", () => {
+  const cluster = new FakeCluster();
+  cluster.override = (node, { type }) => node === 3 && type === "DeleteRequest" ? "silence" : undefined;
+  cluster.begin(1, DELETE, { timeoutMs: 30_000 });
+  cluster.pass(1_100);
+  assertEquals(cluster.call(3, DELETE).filter((end) => end === "outcomeUnknown"), []);
+});
+
+Deno.test("a leader that answers pings and closes the connection at each get is asked with pauses", () => {
+  const cluster = new FakeCluster();
+  cluster.override = (node, { type }) => node === 3 && type === "GetRequest" ? "close" : undefined;
+  cluster.begin(50, GET);
+  cluster.pass(4_000);
+  assert(cluster.asked.length < 500, `${cluster.asked.length} requests`);
+});
+
+Deno.test("a snapshot stays at its node when a hasty call finds that node silent", () => {
+  const cluster = new FakeCluster();
+  cluster.override = (_, { type }) => type === "SnapshotRequest" ? "silence" : undefined;
+  cluster.begin(1, { type: "SnapshotRequest" });
+  cluster.pass(10);
+  cluster.frozen = [1];
+  cluster.begin(1, GET_STALE, HASTY);
+  cluster.pass(3_000);
+  assertEquals(cluster.takeAsked("SnapshotRequest"), [1]);
 });

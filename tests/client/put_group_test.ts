@@ -47,9 +47,7 @@ async function putMany(client: DraftyClient, count: number, valueBytes = 1): Pro
 
 const sizesAt = ({ groups }: FakeServer) => groups.splice(0).map(({ pairs }) => pairs.length);
 const sequencesAt = ({ requests }: FakeServer) =>
-  requests.filter(({ type }) => type !== "PingRequest").map((request) =>
-    "sequence" in request && request.sequence
-  );
+  requests.map((request) => "sequence" in request && request.sequence);
 
 groupTest("a group ends at the most puts and at the most bytes", async (client, server) => {
   const indexes = await putMany(client, MAX_PUTS_AT_ONCE + 2);
