@@ -7,6 +7,7 @@
  * @module
  */
 import Table from "cli-table3";
+import { medianOf } from "../src/bench/latencies.ts";
 import { connect } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 
@@ -17,7 +18,7 @@ async function medianMs(count: number, work: () => Promise<unknown>): Promise<st
     await work();
     times.push(performance.now() - sinceMs);
   }
-  return (times.sort((one, other) => one - other)[count >> 1] ?? NaN).toFixed(2);
+  return medianOf(times).toFixed(2);
 }
 
 async function measure(isAtFollower: boolean): Promise<string[]> {

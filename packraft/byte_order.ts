@@ -4,14 +4,19 @@
  * @module
  */
 
-/** Below 0 if `a` comes before `b`, above 0 if after. */
-export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const shorter = Math.min(a.length, b.length);
+/** Below 0 if `a`, or that part of it, comes before `b`, above 0 if after. */
+export function compareBytes(
+  a: Uint8Array,
+  b: Uint8Array,
+  start = 0,
+  length: number = a.length - start,
+): number {
+  const shorter = Math.min(length, b.length);
   for (let i = 0; i < shorter; i++) {
-    const difference = (a[i] ?? 0) - (b[i] ?? 0);
+    const difference = (a[start + i] ?? 0) - (b[i] ?? 0);
     if (difference !== 0) return difference;
   }
-  return a.length - b.length;
+  return length - b.length;
 }
 
 /** Whether a key lies from `from` on and before `before`. An empty bound is none. */

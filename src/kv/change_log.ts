@@ -126,16 +126,17 @@ export class ChangeLog {
   }
 
   /**
-   * Goes from `place` past the changes that are not wanted, up to the one at `upTo` or to the end of a piece. Returns
-   * where it has got: `place` itself only if the change there is wanted, or no longer kept.
+   * Goes from `place` past the changes that are not wanted: `most` of them, up to the one at `upTo`, and within a piece.
+   * Returns how many, and where it has got. None only if the change at `place` is wanted, or no longer kept.
    */
-  skip(place: number, upTo: number, wanted: WantedChanges): number {
+  skip(place: number, upTo: number, most: number, wanted: WantedChanges): { count: number; next: number } {
     const piece = this.#pieceOf(place);
-    if (piece === undefined) return place;
+    if (piece === undefined) return { count: 0, next: place };
     const { words, bytes, start, used } = piece;
     const end = Math.min(used, upTo + 1 - start);
     let at = place - start;
-    while (at < end) {
+    let count = 0;
+    for (; at < end && count < most; count++) {
       const marks = words[at] ?? 0;
       const first = 4 * (at + HEAD_WORDS);
       const spaceBytes = words[at + 1] ?? 0;
@@ -145,7 +146,7 @@ export class ChangeLog {
       if (isWanted) break;
       at += HEAD_WORDS + (((marks & ((1 << SIZE_BITS) - 1)) + 3) >>> 2);
     }
-    return start + at;
+    return { count, next: start + at };
   }
 
   /** A position from which a reader finds all changes after a version, and few earlier ones. */

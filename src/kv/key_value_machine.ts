@@ -168,9 +168,9 @@ export class KeyValueMachine implements StateMachine {
     if (space === undefined) return plan.isSetting ? refused("tooManySpaces") : DONE;
     const deletedCount = plan.perform(space.pairs);
     spaces.recount(space);
-    // Each pair that will end makes room for itself. Else quick writers would fill the memory with ended ones.
+    // Each pair that will end makes room for itself. Else quick writers would fill the memory with expired ones.
     const { endCount } = plan;
-    if (endCount > 0) this.#state.removePast(endCount);
+    if (endCount > 0) this.#state.removeExpired([space], endCount);
     return deletedCount === 0 ? DONE : resultOf({ deletedCount });
   }
 

@@ -66,25 +66,26 @@ export class KeyValueState {
   }
 
   /**
-   * Removes up to `most` pairs whose time is up, and as many of ended leases and their pairs. With one limit for both,
-   * those who wait for a lock would wait for all pairs that expire.
+   * Removes what has ended, up to the limit for one step. Leases have a limit of their own: else those who wait for a
+   * lock would wait for all pairs that expire.
    */
-  removePast(most = REMOVED_AT_ONCE): void {
-    this.#removeExpired(most);
-    this.#removeLeases(most);
+  removePast(): void {
+    const { now, spaces } = this;
+    const isDue = spaces.dueTimeMs <= now.timeMs || spaces.dueElapsedMs <= now.elapsedMs;
+    if (isDue) this.removeExpired(spaces.inUse(), REMOVED_AT_ONCE);
+    this.#removeLeases();
   }
 
-  #removeExpired(most: number): void {
-    const { now, spaces } = this;
-    if (spaces.dueTimeMs > now.timeMs && spaces.dueElapsedMs > now.elapsedMs) return;
-    this.#removePairs(spaces.inUse(), most, (ends) => ends.firstPast(now));
+  /** Removes up to `most` pairs whose time is up. */
+  removeExpired(spaces: readonly Space[], most: number): void {
+    this.#removePairs(spaces, most, (ends) => ends.firstPast(this.now));
   }
 
   /** Removes the pairs of each lease, then the lease. */
-  #removeLeases(most: number): void {
+  #removeLeases(): void {
     const { now, leases } = this;
     let spaces: Space[] | undefined;
-    for (let left = most; left > 0 && leases.first?.isOver(now); left--) {
+    for (let left = REMOVED_AT_ONCE; left > 0 && leases.first?.isOver(now); left--) {
       const lease = leases.first;
       spaces ??= this.spaces.inUse().filter(({ pairs }) => pairs.ends.hasLeases);
       left = this.#removePairs(spaces, left, (ends) => ends.firstOf(lease));

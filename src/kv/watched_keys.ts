@@ -5,7 +5,7 @@
  * @module
  */
 import type { Watch } from "../../packraft/mod.ts";
-import { isBeforeEnd } from "../../packraft/byte_order.ts";
+import { compareBytes, isBeforeEnd } from "../../packraft/byte_order.ts";
 import type { WantedChanges } from "./change_log.ts";
 import { keyHash } from "./key_index.ts";
 import { keyLengthAt, startOfKey } from "./pair_records.ts";
@@ -35,34 +35,24 @@ export class WatchedKeys implements WantedChanges {
   }
 
   hasSpace(bytes: Uint8Array, start: number, length: number): boolean {
-    return compareAt(bytes, start, length, this.#space) === 0;
+    return compareBytes(bytes, this.#space, start, length) === 0;
   }
 
   hasKey(hash: number, bytes: Uint8Array, pairStart: number): boolean {
     const length = keyLengthAt(bytes, pairStart);
     const start = pairStart + startOfKey(length);
     for (let i = 0; i < this.hashes.length; i++) {
-      if (this.hashes[i] === hash && compareAt(bytes, start, length, this.#keys[i] as Uint8Array) === 0) {
+      if (this.hashes[i] === hash && compareBytes(bytes, this.#keys[i] as Uint8Array, start, length) === 0) {
         return true;
       }
     }
     for (let low = 0, high = this.ranges.length; low < high;) {
       const middle = (low + high) >>> 1;
       const { from, before } = this.ranges[middle] as KeyRange;
-      if (compareAt(bytes, start, length, from) < 0) high = middle;
-      else if (before.length > 0 && compareAt(bytes, start, length, before) >= 0) low = middle + 1;
+      if (compareBytes(bytes, from, start, length) < 0) high = middle;
+      else if (before.length > 0 && compareBytes(bytes, before, start, length) >= 0) low = middle + 1;
       else return true;
     }
     return false;
   }
-}
-
-/** Below 0 if that part of `bytes` comes before `other`, above 0 if after. */
-function compareAt(bytes: Uint8Array, start: number, length: number, other: Uint8Array): number {
-  const shorter = Math.min(length, other.length);
-  for (let i = 0; i < shorter; i++) {
-    const difference = (bytes[start + i] ?? 0) - (other[i] ?? 0);
-    if (difference !== 0) return difference;
-  }
-  return length - other.length;
 }

@@ -11,8 +11,8 @@ import type { RangeNode } from "./range_tree.ts";
 import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
 
-/** A watcher makes a pause when it has skipped so much of the log: some thousand short changes. */
-const MAX_SKIPPED_WORDS = 32 * 1024;
+/** How many changes that do not concern a watcher are skipped in one step. */
+const MAX_PASSED = 2_000;
 /** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
 const KEY_BYTES = 192;
 const RANGE_BYTES = 384;
@@ -137,7 +137,7 @@ class StoreWatcher implements Watcher, Subscription {
   #from = -1;
   #upTo = -1;
   /** Since the last pause. News in between does not count as one: the node takes many at once. */
-  #skippedWords = 0;
+  #passedCount = 0;
   #isGone = false;
   #isOver = false;
 
@@ -181,8 +181,8 @@ class StoreWatcher implements Watcher, Subscription {
     const { log } = this.#watches;
     if (this.#isGone) return this.#last(log.goneUpTo);
     while (this.#from >= 0 && this.#from <= this.#upTo) {
-      if (this.#skippedWords >= MAX_SKIPPED_WORDS) {
-        this.#skippedWords = 0;
+      if (this.#passedCount >= MAX_PASSED) {
+        this.#passedCount = 0;
         return NO_BYTES;
       }
       if (this.#skip()) continue;
@@ -191,7 +191,7 @@ class StoreWatcher implements Watcher, Subscription {
       return change.kind === DROPPED ? this.#last(change.version) : this.#newsFrom(change);
     }
     this.#from = -1;
-    this.#skippedWords = 0;
+    this.#passedCount = 0;
     return undefined;
   }
 
@@ -224,10 +224,11 @@ class StoreWatcher implements Watcher, Subscription {
 
   /** Returns whether there was anything to skip. If not, the next change is news. */
   #skip(): boolean {
-    const words = this.#watches.log.skip(this.#from, this.#upTo, this.keys) - this.#from;
-    this.#from += words;
-    this.#skippedWords += words;
-    return words > 0;
+    const most = Math.max(1, MAX_PASSED - this.#passedCount); // there is no pause within the news of an entry
+    const { count, next } = this.#watches.log.skip(this.#from, this.#upTo, most, this.keys);
+    this.#from = next;
+    this.#passedCount += count;
+    return count > 0;
   }
 }
 

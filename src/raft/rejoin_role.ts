@@ -88,10 +88,9 @@ export function tellOnce(state: ServerState, role: Rejoining, event: RaftEvent):
   role.told.set(event.kind, text);
 }
 
-/** Where a node is found. A server that has forgotten things believes what it is told now. */
-export function addressOf(state: ServerState, node: NodeId): MemberAddress | undefined {
-  if (state.role.name !== "rejoining") return state.configurations.addressOf(node);
-  const told = configurationsInPlay(state.role).toReversed();
-  const members = told.map((one) => memberOf(one, node));
-  return members.find((member) => member !== undefined) ?? state.configurations.addressOf(node);
+/** Where the others have said that a node is. A server that has forgotten things believes that before its own log. */
+export function toldAddressOf(role: Rejoining, node: NodeId): MemberAddress | undefined {
+  return configurationsInPlay(role).map((one) => memberOf(one, node)).findLast((member) =>
+    member !== undefined
+  );
 }

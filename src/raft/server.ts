@@ -41,7 +41,7 @@ import {
   maybeDoubtVouching,
   REJOIN_REASONS,
 } from "./rejoin.ts";
-import { addressOf, becomeRejoining } from "./rejoin_role.ts";
+import { becomeRejoining, toldAddressOf } from "./rejoin_role.ts";
 import { broadcastHeartbeat, flushAppends } from "./appends.ts";
 import {
   checkQuorum,
@@ -262,7 +262,9 @@ export class RaftServer {
 
   /** Where a node is found, if this one has known it as a member since its log begins. */
   addressOf(node: NodeId): MemberAddress | undefined {
-    return addressOf(this.#state, node);
+    const { role, configurations } = this.#state;
+    const told = role.name === "rejoining" ? toldAddressOf(role, node) : undefined;
+    return told ?? configurations.addressOf(node);
   }
 
   /** A look at the server as it is now. `log` and `progress` are live: look, do not keep. */

@@ -314,7 +314,12 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const first = this.#begin();
     const isLeader = this.#raft.isLeader;
     if (isLeader) {
-      this.#finish(first);
+      let last = first;
+      this.#finish(last);
+      // Batches that were committed together must not wait for a sync each.
+      while (last.committed[0] && this.#store.lastApplied < this.#raft.commitIndex && this.#mayGoOn()) {
+        this.#finish(last = this.#begin());
+      }
       this.#output.answered?.();
     }
     const readies = [first];

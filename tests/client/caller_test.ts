@@ -17,7 +17,7 @@ const PUT = {
 } as const;
 const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
 
-/** A node that answers, or is silent, at times of a clock that the test moves; notes when it was asked, pings aside. */
+/** A node that answers, or is silent, at times of a clock that the test moves; notes when it was asked. */
 class FakeNode extends FakeTime {
   readonly askedMs: number[] = [];
   respond: (type: string) => ClientResponse | undefined = () => errorResponse("noLeader");
@@ -31,7 +31,7 @@ class FakeNode extends FakeTime {
         reader.push(bytes.slice());
         for (let packet = reader.next(); packet !== undefined; packet = reader.next()) {
           if (packet.family !== "request") continue;
-          if (packet.message.type !== "PingRequest") this.askedMs.push(this.now());
+          this.askedMs.push(this.now());
           const response = this.respond(packet.message.type);
           if (response === undefined) continue;
           const { transactionId } = packet.envelope;
@@ -80,7 +80,8 @@ Deno.test("Caller makes no last attempt that the end of the time would cut short
 
 Deno.test("Caller that is cut short by the end of the time says what it knows from before", async () => {
   const node = new FakeNode();
-  node.respond = () => node.now() < 800 ? errorResponse("noLeader") : undefined;
+  const unanswered: string[] = [];
+  node.respond = (type) => node.now() < 800 ? errorResponse("noLeader") : void unanswered.push(type);
   const caller = node.caller(1_000);
   const sentence = "no leader after 1 s (a:1 knows no leader)";
   // The first looks for the leader, the other waits for what it finds.
@@ -88,7 +89,7 @@ Deno.test("Caller that is cut short by the end of the time says what it knows fr
   const other = assertRejects(() => call(caller, PUT), Error, sentence);
   for (let ms = 0; ms < 1_100; ms++) await node.pass(1);
   await Promise.all([scout, other]);
-  assertEquals(node.askedMs.filter((ms) => ms >= 800).length, 1);
+  assertEquals(unanswered, ["GetRequest", "PingRequest"]); // one attempt; then a look whether the connection is dead
   caller.close();
 });
 

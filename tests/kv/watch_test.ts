@@ -212,6 +212,21 @@ Deno.test("ten thousand watches cost nothing after they have ended", () => {
   assertEquals(watchers.reduce((sum, { calls }) => sum + calls, 0), 2);
 });
 
+Deno.test("whoever has much to look through does it in parts, and then hears what there is", () => {
+  const machine = new KeyValueMachine();
+  apply(machine, 1, atomic([set("first")]));
+  for (let index = 2; index < 10; index++) {
+    apply(machine, index, atomic(Array.from({ length: 1_000 }, (_, i) => set(`other ${i}`))));
+  }
+  apply(machine, 10, atomic([set("mine")]));
+  const question = questionOf("watch", { ...NO_WATCH, keys: [bytes("mine")], afterVersion: 1 });
+  const subscription = machine.subscribe(question, () => {});
+  const lengths = Array.from({ length: 6 }, () => subscription.next()?.length);
+  assertEquals(lengths.slice(0, 4), [0, 0, 0, 0]);
+  assert((lengths[4] ?? 0) > 0);
+  assertEquals(lengths[5], undefined);
+});
+
 for (const [among, every] of [["none", 40], ["few", 1]] as const) {
   Deno.test(`a watcher makes pauses among many changes of which ${among} are news, and hears all`, () => {
     const machine = new KeyValueMachine();
@@ -224,7 +239,7 @@ for (const [among, every] of [["none", 40], ["few", 1]] as const) {
     const subscription = machine.subscribe(question, () => {});
     const taken = Array.from({ length: 100 }, () => subscription.next()).filter((news) => news !== undefined);
     const pauseCount = taken.filter(({ length }) => length === 0).length;
-    assert(pauseCount >= 4, `${pauseCount} pauses`);
+    assertEquals(pauseCount, 20);
     assertEquals(taken.length - pauseCount, 40 / every);
   });
 }

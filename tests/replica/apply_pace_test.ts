@@ -114,3 +114,21 @@ Deno.test("a long turn answers some of the reads that wait, and asks for another
   fixture.replica.flush();
   assertEquals(fixture.answers.size, 100);
 });
+
+Deno.test("a leader answers all batches that were committed together before it syncs the next", () => {
+  const fixture = new Fixture([1, 2, 3]);
+  fixture.leadSettled();
+  for (const sequence of [1, 2]) {
+    fixture.put(`w${sequence}`, sequence);
+    fixture.replica.flush();
+  }
+  fixture.put("w3", 3);
+  fixture.did.length = 0;
+  fixture.acknowledge(3);
+  assertEquals(fixture.did.filter((did) => /^(answer|sync)/.test(did)), [
+    "answer w1",
+    "answer w2",
+    "answers leave",
+    "sync",
+  ]);
+});
