@@ -58,3 +58,4 @@ export * from "./messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
 export * from "./store_messages.ts";
+export * from "./versionstamps.ts";

@@ -322,6 +322,11 @@ export function writtenOut<T>(general: Codec<T>, direct: Codec<T>): Codec<T> {
   };
 }
 
+/** The same schema, whose reading alone is {@linkcode writtenOut}. */
+export function withDirectRead<T>(general: Schema<T>, read: Codec<T>["read"]): Schema<T> {
+  return { ...general, read: writtenOut(general, { ...general, read }).read };
+}
+
 /** The same error, with the name of the field that it arose in put in front: `entries: data: …`. */
 function inField(name: string, error: unknown): unknown {
   if (!(error instanceof PackraftError)) return error;

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import type { ByteReader } from "./byte_reader.ts";
 import {
   MAX_CHECKS,
   MAX_FAILED_CHECKS,
@@ -18,7 +19,7 @@ import {
   MAX_WATCHED,
 } from "./limits.ts";
 import { KEY, VALUE } from "./records.ts";
-import { bool, bytes, list, oneOf, record, type Schema, text, varint } from "./schema.ts";
+import { bool, bytes, list, oneOf, record, type Schema, text, varint, withDirectRead } from "./schema.ts";
 
 /** "" for plain byte keys, which have a space of their own; else the database of tuple keys with this name. */
 export const SPACE: Schema<string> = text({ max: MAX_SPACE_NAME_BYTES });
@@ -69,13 +70,24 @@ export type StoredPair = {
   readonly version: number;
 } & EndFields;
 /** The form in bytes of {@linkcode StoredPair}. */
-export const STORED_PAIR: Schema<StoredPair> = record({
-  key: KEY,
-  value: VALUE,
-  encoding: ENCODING,
-  version: varint,
-  ...END_FIELDS,
-});
+export const STORED_PAIR: Schema<StoredPair> = withDirectRead(
+  record({
+    key: KEY,
+    value: VALUE,
+    encoding: ENCODING,
+    version: varint,
+    ...END_FIELDS,
+  }),
+  (reader) => ({
+    key: KEY.read(reader),
+    value: VALUE.read(reader),
+    encoding: ENCODING.read(reader),
+    version: reader.varint(),
+    expiresAtMs: reader.varint(),
+    ttlMs: reader.varint(),
+    lease: reader.varint(),
+  }),
+);
 
 /** What each name means: its number, and its fields. */
 export type Numbered<T> = {
@@ -132,26 +144,41 @@ export const PLAIN_MUTATION: Omit<Mutation, "kind"> = {
   sumMax: NO_BYTES,
   sumClamp: false,
 };
+const MUTATION_KIND = oneOf("set", "delete", "deleteRange", "sum", "min", "max", "setVersionstamped");
 /** The form in bytes of {@linkcode Mutation}. */
-export const MUTATION: Schema<Mutation> = record({
-  kind: oneOf(
-    "set",
-    "delete",
-    "deleteRange",
-    "sum",
-    "min",
-    "max",
-    "setVersionstamped",
-  ),
-  key: BOUND,
-  before: BOUND,
-  value: VALUE,
-  encoding: ENCODING,
-  ...END_FIELDS,
-  sumMin: VALUE,
-  sumMax: VALUE,
-  sumClamp: bool,
-});
+export const MUTATION: Schema<Mutation> = withDirectRead(
+  record({
+    kind: MUTATION_KIND,
+    key: BOUND,
+    before: BOUND,
+    value: VALUE,
+    encoding: ENCODING,
+    ...END_FIELDS,
+    sumMin: VALUE,
+    sumMax: VALUE,
+    sumClamp: bool,
+  }),
+  (reader) => ({
+    kind: MUTATION_KIND.read(reader),
+    key: BOUND.read(reader),
+    before: readMostlyEmpty(BOUND, reader),
+    value: VALUE.read(reader),
+    encoding: ENCODING.read(reader),
+    expiresAtMs: reader.varint(),
+    ttlMs: reader.varint(),
+    lease: reader.varint(),
+    sumMin: readMostlyEmpty(VALUE, reader),
+    sumMax: readMostlyEmpty(VALUE, reader),
+    sumClamp: bool.read(reader),
+  }),
+);
+
+/** A view of no bytes costs as much as any other. */
+function readMostlyEmpty(schema: Schema<Uint8Array>, reader: ByteReader): Uint8Array {
+  if (reader.u8() === 0) return NO_BYTES;
+  reader.rewind(reader.offset - 1);
+  return schema.read(reader);
+}
 
 /** The one write: if all checks hold, all mutations are done; else none. */
 export type Atomic = {
@@ -404,20 +431,3 @@ export const STORE_QUESTIONS: Numbered<StoreQuestions> = {
   spaces: { number: 3, schema: record({}) },
   watch: { number: 4, schema: WATCH },
 };
-
-// -------------------------------------------------------------------------------------- versionstamps
-
-const VERSION_DIGITS = 16;
-
-/** As people and Deno KV see a version: 20 lower-case hex digits, in the same order. */
-export function versionstampOf(version: number): string {
-  return `${version.toString(16).padStart(VERSION_DIGITS, "0")}0000`;
-}
-
-/** The version that a versionstamp means. One that is none of this store is later than all: nothing has it. */
-export function versionOf(versionstamp: string): number {
-  const version = /^[0-9a-f]{16}0000$/.test(versionstamp)
-    ? Number.parseInt(versionstamp.slice(0, VERSION_DIGITS), 16)
-    : Infinity;
-  return Number.isSafeInteger(version) ? version : Number.MAX_SAFE_INTEGER;
-}

@@ -19,6 +19,7 @@ import {
   type Family,
   fixedBytes,
   list,
+  MUTATION,
   oneOf,
   type Packet,
   PacketReader,
@@ -28,6 +29,7 @@ import {
   record,
   type Schema,
   type Shape,
+  STORED_PAIR,
   text,
   varint,
   varintUpTo,
@@ -214,6 +216,24 @@ Deno.test("ENTRY, which lists are made of, is written out too, and names its fie
   const error = assertThrows(() => ENTRY.write(new ByteWriter(), wrong), PackraftError);
   assertEquals(error.message, 'kind: "other" is none of noop, command, configuration');
 });
+
+for (const [name, schema] of Object.entries({ MUTATION, STORED_PAIR })) {
+  Deno.test(`${name} reads whole, changed and cut bytes as its schema alone would`, () => {
+    const general = generalOf(schema.shape);
+    fc.assert(fc.property(valuesOf(schema.shape), fc.nat(), fc.nat(255), (value, at, byte) => {
+      const writer = new ByteWriter();
+      general.write(writer, value);
+      const whole = writer.finish();
+      for (const body of [whole, whole.with(at % whole.length, byte), whole.slice(0, at % whole.length)]) {
+        const [got, wanted] = [schema, general].map(({ read }) => {
+          const reader = new ByteReader(body);
+          return outcomeOf(() => [read(reader), reader.remaining]);
+        });
+        assertEquals(got, wanted);
+      }
+    }));
+  });
+}
 
 /** Each direct codec by itself: that it does the work, and does not leave it to the general one. */
 const DIRECT: readonly (readonly [name: string, codec: Codec<unknown>, shape: Shape])[] = [
