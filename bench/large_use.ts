@@ -96,6 +96,26 @@ const USES: Readonly<Record<string, Use>> = {
       return `${(await store.cluster.status()).keyCount} still held`;
     };
   },
+  "400,000 keys whose leases end": async (store) => {
+    await putSome(store);
+    return async () => {
+      await times(8, async (writer) => {
+        for (let i = 0; i < 10; i++) {
+          await using lease = await store.lease({ ttlMs: 600_000 });
+          for (let j = 0; j < 5; j++) await setThousand(store, `${writer}/${i}/${j}/`, { lease });
+        }
+      });
+      return `${(await store.cluster.status()).keyCount} still held`;
+    };
+  },
+  "6,400 lists of 500 pairs": async (store) => {
+    await fill(store, 1);
+    await putSome(store);
+    return () =>
+      times(32, async () => {
+        for (let i = 0; i < 200; i++) await Array.fromAsync(store.list({}, { limit: 500 }));
+      });
+  },
 };
 
 async function termOf(cluster: TestCluster): Promise<number> {
@@ -118,11 +138,18 @@ async function measure(use: Use): Promise<(string | number)[]> {
   const turns = cluster.nodes.flatMap(({ log }) => standstillsIn(log, sinceMs, Date.now()));
   const longestMs = Math.max(...turns.map(({ workedMs }) => workedMs));
   const longest = longestMs > LONG_MS ? longestMs.toFixed(0) : `≤ ${LONG_MS}`;
-  return [(tookMs / 1_000).toFixed(2), longest, elections, typeof remark === "string" ? remark : ""];
+  const longCount = turns.filter(({ workedMs }) => workedMs > LONG_MS).length;
+  return [
+    (tookMs / 1_000).toFixed(2),
+    longCount,
+    longest,
+    elections,
+    typeof remark === "string" ? remark : "",
+  ];
 }
 
 if (import.meta.main) {
-  const head = ["", "seconds", "longest turn, ms of work", "elections", ""];
+  const head = ["", "seconds", `turns over ${LONG_MS} ms`, "longest, ms of work", "elections", ""];
   const table = new Table({ head, style: { head: [], border: [], compact: true } });
   for (const [name, use] of Object.entries(USES).filter(([name]) => name.includes(Deno.args[0] ?? ""))) {
     console.error(`${name} …`);

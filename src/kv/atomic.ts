@@ -19,13 +19,14 @@ import {
   VALUE,
   versionstampOf,
 } from "../../packraft/mod.ts";
-import { nameOfBytes } from "../machine/byte_names.ts";
 import { digestOf } from "../machine/mod.ts";
 import { compareBytes, isBetween } from "../../packraft/byte_order.ts";
+import { KeyMap } from "./key_map.ts";
 import { endAfter, type Leases, type Moment } from "./leases.ts";
 import { calculated, type EncodedValue, type Refusal } from "./numbers.ts";
 import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./pair_ends.ts";
 import { type PairStore, type Part, partsOfPair } from "./pair_store.ts";
+import type { KeyValueState } from "./state.ts";
 
 type Encoding = Mutation["encoding"];
 const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
@@ -66,16 +67,18 @@ export class AtomicPlan {
   readonly #now: Moment;
   readonly #steps: Step[] = [];
   /** The last step for each key. Only needed if there are several steps. */
-  readonly #stepOf: Map<string, number> | undefined;
+  readonly #stepOf: KeyMap<number> | undefined;
+  /** For each step, whether a later one has the same key. */
+  readonly #isReplaced: boolean[] = [];
   /** The deleted ranges, each with the number of its step. */
   readonly #deleted: { readonly part: Part; readonly at: number }[] = [];
   #deletedPairs = 0;
 
-  constructor({ mutations }: Atomic, pairs: PairStore | undefined, leases: Leases, now: Moment) {
+  constructor({ mutations }: Atomic, pairs: PairStore | undefined, { leases, now, hashSeed }: KeyValueState) {
     this.#pairs = pairs;
     this.#leases = leases;
     this.#now = now;
-    if (mutations.length > 1) this.#stepOf = new Map();
+    if (mutations.length > 1) this.#stepOf = new KeyMap(hashSeed);
   }
 
   /** Whether any pair will be set. */
@@ -83,12 +86,11 @@ export class AtomicPlan {
     return this.#steps.some(({ kind }) => kind === "put");
   }
 
-  /** How many of its steps set a pair that has an end. */
-  get endCount(): number {
-    return this.#steps.reduce(
-      (count, step) => count + (step.kind === "put" && step.end !== undefined ? 1 : 0),
-      0,
-    );
+  /** How many of its steps set a pair with this kind of end. */
+  countEndingBy(kind: number): number {
+    let count = 0;
+    for (const step of this.#steps) if (step.kind === "put" && step.end?.kind === kind) count++;
+    return count;
   }
 
   /** Adds the next mutation. If it is impossible, returns the reason. */
@@ -96,7 +98,11 @@ export class AtomicPlan {
     const wanted = this.#stepFor(mutation);
     if (typeof wanted === "string") return wanted;
     const step: Step = this.#isPast(wanted) ? { kind: "delete", key: wanted.key } : wanted;
-    if (step.kind !== "deletePart") this.#stepOf?.set(nameOfBytes(step.key), this.#steps.length);
+    const replaced = step.kind === "deletePart"
+      ? undefined
+      : this.#stepOf?.swap(step.key, this.#steps.length);
+    if (replaced !== undefined) this.#isReplaced[replaced] = true;
+    this.#isReplaced.push(false);
     this.#steps.push(step);
   }
 
@@ -141,8 +147,7 @@ export class AtomicPlan {
   }
 
   #isUndone(key: Uint8Array, at: number): boolean {
-    const last = this.#stepOf?.get(nameOfBytes(key)) ?? at;
-    return last > at || this.#isDeletedAfter(key, at);
+    return this.#isReplaced[at] === true || this.#isDeletedAfter(key, at);
   }
 
   #isDeletedAfter(key: Uint8Array, at: number): boolean {
@@ -194,7 +199,7 @@ export class AtomicPlan {
 
   /** The value of a key after the steps so far. */
   #currentOf(key: Uint8Array): (EncodedValue & { readonly end?: EndSpec }) | undefined {
-    const at = this.#stepOf?.get(nameOfBytes(key)) ?? -1;
+    const at = this.#stepOf?.get(key) ?? -1;
     if (this.#isDeletedAfter(key, at)) return undefined;
     const step = this.#steps[at];
     if (step !== undefined) return step.kind === "put" ? { ...step.value, end: step.end } : undefined;

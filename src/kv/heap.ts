@@ -62,9 +62,9 @@ export class Heap<Item extends HeapItem> {
     this.#settle(item, item.place);
   }
 
-  #settle(item: Item, place: number): void {
-    this.#rise(item, place);
-    if (item.place === place) this.#sink(item, place);
+  /** An item that fills a gap mostly belongs near the bottom. To begin there saves half of the comparisons. */
+  #settle(item: Item, gap: number): void {
+    this.#rise(item, this.#sinkGap(gap));
   }
 
   #rise(item: Item, place: number): void {
@@ -78,21 +78,20 @@ export class Heap<Item extends HeapItem> {
     this.#put(item, place);
   }
 
-  #sink(item: Item, place: number): void {
+  /** Moves a gap down to the bottom, and returns where it is then. */
+  #sinkGap(place: number): number {
     while (true) {
       let childPlace = 2 * place + 1;
       let child = this.#items[childPlace];
-      if (child === undefined) break;
+      if (child === undefined) return place;
       const sibling = this.#items[childPlace + 1];
       if (sibling !== undefined && this.#compare(sibling, child) < 0) {
         child = sibling;
         childPlace++;
       }
-      if (this.#compare(item, child) < 0) break;
       this.#put(child, place);
       place = childPlace;
     }
-    this.#put(item, place);
   }
 
   #put(item: Item, place: number): void {

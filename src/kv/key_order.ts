@@ -56,13 +56,6 @@ export function* runsIn(runs: readonly RecordRun[], span: Span, isReverse = fals
   }
 }
 
-/** The records within a span; in reverse order if asked for. */
-export function* recordsIn(runs: readonly RecordRun[], span: Span, isReverse = false): Generator<number> {
-  for (const { records, start, end } of runsIn(runs, span, isReverse)) {
-    for (let i = start; i < end; i++) yield records[isReverse ? start + end - 1 - i : i] ?? 0;
-  }
-}
-
 const NO_RUN: RecordRun = { records: new Uint32Array(), count: 0 };
 
 export class KeyOrder {
@@ -84,14 +77,20 @@ export class KeyOrder {
     return this.#leaves.map(({ records, count }) => ({ records, count }));
   }
 
-  /** The present runs, valid until a key is added or removed. */
-  get runs(): readonly RecordRun[] {
-    return this.#leaves;
+  /** The first records of a span, or the last in reverse order: at most `limit`. */
+  firstIn(span: Span, limit: number, isReverse = false): number[] {
+    const found: number[] = [];
+    for (const { records, start, end } of runsIn(this.#leaves, span, isReverse)) {
+      const count = Math.min(end - start, limit - found.length);
+      for (let i = 0; i < count; i++) found.push(records[isReverse ? end - 1 - i : start + i] ?? 0);
+      if (found.length === limit) break;
+    }
+    return found;
   }
 
   /**
-   * The span of the keys from `from` on and before `before`; an empty bound is none. Valid as long as {@linkcode
-   * KeyOrder.runs}.
+   * The span of the keys from `from` on and before `before`; an empty bound is none. Valid until a key is added or
+   * removed.
    */
   spanOf(from: Uint8Array, before: Uint8Array): Span {
     const firstRun = this.#leafOf(from, 0, from.length);
@@ -149,8 +148,8 @@ export class KeyOrder {
     const number = this.#leafOf(bytes, start, length);
     const leaf = this.#leaves[number];
     if (leaf === undefined) return;
-    const place = this.#placeIn(leaf, bytes, start, length);
-    if (leaf.records[place] !== record) throw new RangeError(`record ${record} is not where its key is`);
+    const place = leaf.records.indexOf(record); // cheaper than to fetch nine keys from all over the memory
+    if (place < 0 || place >= leaf.count) throw new RangeError(`record ${record} is not where its key is`);
     this.#own(leaf).copyWithin(place, place + 1, leaf.count);
     leaf.count--;
     if (leaf.count === 0) this.#leaves.splice(number, 1);

@@ -41,6 +41,7 @@ import { CHANGE_LOG_BYTES } from "./change_log.ts";
 import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
 import { levelOfCommand } from "./command_levels.ts";
 import { endAfter, Lease, type Moment } from "./leases.ts";
+import { ELAPSED, LEASE, WALL_CLOCK } from "./pair_ends.ts";
 import { partsOfPair } from "./pair_store.ts";
 import { withPauses } from "./present_pairs.ts";
 import { answersToRead, answersToSpaces } from "./reads.ts";
@@ -55,7 +56,6 @@ export const DELETED = Uint8Array.of(1);
 
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
-  readonly #hashSeed: number;
   readonly #watches: Watches;
   #state: KeyValueState;
   /** Memory for values that are read. */
@@ -67,7 +67,6 @@ export class KeyValueMachine implements StateMachine {
    * @param changeLogBytes how many bytes of recent changes are kept for watchers
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
-    this.#hashSeed = hashSeed;
     this.#watches = new Watches(changeLogBytes, hashSeed);
     this.#state = new KeyValueState(hashSeed, this.#watches);
   }
@@ -155,11 +154,11 @@ export class KeyValueMachine implements StateMachine {
   }
 
   #atomic(atomic: Atomic, now: Moment): Uint8Array {
-    const { spaces, leases } = this.#state;
+    const { spaces } = this.#state;
     const known = spaces.get(atomic.space);
     const failed = failedChecks(atomic.checks, known?.pairs, now);
     if (failed.length > 0) return resultOf({ status: "checkFailed", failed });
-    const plan = new AtomicPlan(atomic, known?.pairs, leases, now);
+    const plan = new AtomicPlan(atomic, known?.pairs, this.#state);
     for (const [number, mutation] of atomic.mutations.entries()) {
       const refusal = plan.add(mutation);
       if (refusal !== undefined) return refused(refusal, number);
@@ -168,9 +167,10 @@ export class KeyValueMachine implements StateMachine {
     if (space === undefined) return plan.isSetting ? refused("tooManySpaces") : DONE;
     const deletedCount = plan.perform(space.pairs);
     spaces.recount(space);
-    // Each pair that will end makes room for itself. Else quick writers would fill the memory with expired ones.
-    const { endCount } = plan;
-    if (endCount > 0) this.#state.removeExpired([space], endCount);
+    // Each pair that will end makes room for itself. Else quick writers would fill the memory with ended ones.
+    const timedCount = plan.countEndingBy(WALL_CLOCK) + plan.countEndingBy(ELAPSED);
+    if (timedCount > 0) this.#state.removeExpired([space], timedCount);
+    this.#state.removeEndedLeases(plan.countEndingBy(LEASE));
     return deletedCount === 0 ? DONE : resultOf({ deletedCount });
   }
 
@@ -276,7 +276,7 @@ export class KeyValueMachine implements StateMachine {
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
     this.#watches.restart(lastApplied);
-    this.#state = new KeyValueState(this.#hashSeed, this.#watches);
+    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches);
     loadPages(pages, this.#state);
   }
 }

@@ -8,7 +8,7 @@
  *      1  where in it the bytes begin   word 4  the epoch in which the record was last written
  *      2  how many bytes
  *      5  the lower 32 bits of the version
- *      6  the upper 21 bits of it, the encoding in 2 bits, and whether the pair ends by itself
+ *      6  the upper 21 bits of it, and the encoding in 2 bits
  * ```
  *
  * @module
@@ -21,7 +21,6 @@ const WORDS = 7;
 const PAGE = 0, OFFSET = 1, BYTES = 2, DIGEST = 3, EPOCH = 4, VERSION = 5, MARKS = 6;
 const VERSION_BITS = 21, ENCODING_BITS = 2;
 const VERSION_MASK = (1 << VERSION_BITS) - 1, ENCODING_MASK = (1 << ENCODING_BITS) - 1;
-const ENDS = 1 << (VERSION_BITS + ENCODING_BITS);
 /** Records are added in chunks. To copy a single growing array would take milliseconds. */
 const CHUNK_BITS = 10;
 const CHUNK_RECORDS = 1 << CHUNK_BITS;
@@ -65,8 +64,8 @@ export class PairRecords {
   readonly #chunks: Uint32Array[] = [];
   readonly #slab = new Slab();
   readonly #unused: number[] = [];
-  /** The ends of the records that have one. */
-  readonly #ends = new Map<number, PairEnd>();
+  /** The ends, for each chunk that has had one. One map for all would stop the node each time it grows or shrinks. */
+  readonly #ends: ((PairEnd | undefined)[] | undefined)[] = [];
   #count = 0;
   /** Kept only so that no compiler leaves out what {@linkcode PairRecords.prepare} reads. */
   #prepared = 0;
@@ -146,7 +145,7 @@ export class PairRecords {
     const at = atOf(record);
     const page = words[at + PAGE] ?? 0;
     words[at + PAGE] = NO_PAGE;
-    if (this.#ends.size > 0) this.#ends.delete(record);
+    this.#setEnd(record, undefined);
     this.#unused.push(record);
     this.#release(page, words[at + OFFSET] ?? 0, words[at + BYTES] ?? 0);
   }
@@ -170,20 +169,23 @@ export class PairRecords {
   }
 
   endOf(record: number): PairEnd | undefined {
-    if (this.#ends.size === 0) return undefined;
-    const marks = this.#chunkOf(record)[atOf(record) + MARKS] ?? 0;
-    return (marks & ENDS) === 0 ? undefined : this.#ends.get(record);
+    return this.#ends[record >>> CHUNK_BITS]?.[placeOf(record)];
+  }
+
+  #setEnd(record: number, end: PairEnd | undefined): void {
+    const chunk = record >>> CHUNK_BITS;
+    if (end === undefined && this.#ends[chunk] === undefined) return;
+    (this.#ends[chunk] ??= new Array(CHUNK_RECORDS))[placeOf(record)] = end;
   }
 
   /** Sets the version, the encoding and the end of a pair that was just written. */
   stamp(record: number, version: number, encoding: number, end: PairEnd | undefined): void {
     const words = this.#chunkOf(record);
     const at = atOf(record);
-    if (end !== undefined) this.#ends.set(record, end);
-    else if (this.#ends.size > 0) this.#ends.delete(record);
+    this.#setEnd(record, end);
     const versionAbove = version <= 0xffffffff ? 0 : Math.floor(version / 2 ** 32);
     words[at + VERSION] = version;
-    words[at + MARKS] = versionAbove | (encoding << VERSION_BITS) | (end === undefined ? 0 : ENDS);
+    words[at + MARKS] = versionAbove | (encoding << VERSION_BITS);
   }
 
   /** The digest of the pair with its version, encoding and end. */
@@ -249,9 +251,11 @@ export class PairRecords {
 
   /** Below 0 if the key of record `a` comes before that of `b`, above 0 if after. */
   compareRecords(a: number, b: number): number {
-    const pair = this.bytesOf(b);
-    const length = keyLengthAt(pair, 0);
-    return this.compareKey(a, pair, startOfKey(length), length);
+    const words = this.#chunkOf(b);
+    const page = this.#slab.bytesOf(words[atOf(b) + PAGE] ?? 0);
+    const offset = words[atOf(b) + OFFSET] ?? 0;
+    const length = keyLengthAt(page, offset);
+    return this.compareKey(a, page, offset + startOfKey(length), length);
   }
 
   /** Below 0 if the key of the record comes before these bytes, above 0 if after. */
@@ -315,6 +319,7 @@ export class PairRecords {
     const record = this.#count++;
     if (record >>> CHUNK_BITS === this.#chunks.length) {
       this.#chunks.push(new Uint32Array(CHUNK_RECORDS * WORDS));
+      this.#ends.push(undefined);
     }
     return record;
   }
@@ -328,8 +333,13 @@ export class PairRecords {
 const NO_PAGE = 0xffffffff;
 const NO_WORDS = new Uint32Array();
 
+/** The position of a record among those of its chunk. */
+function placeOf(record: number): number {
+  return record & (CHUNK_RECORDS - 1);
+}
+
 function atOf(record: number): number {
-  return (record & (CHUNK_RECORDS - 1)) * WORDS;
+  return placeOf(record) * WORDS;
 }
 
 /** The length of a key, from the varint before it. No key needs more than two bytes for that. */

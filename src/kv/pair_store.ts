@@ -16,7 +16,7 @@
 import { type Capture, handOver, keep, surplusBytesOf, takeOver } from "./capture.ts";
 import { DELETED, EXPIRED, SET } from "./change_log.ts";
 import { KeyIndex } from "./key_index.ts";
-import { KeyOrder, recordsIn, runsIn } from "./key_order.ts";
+import { KeyOrder, runsIn } from "./key_order.ts";
 import type { Moment } from "./leases.ts";
 import { type EndSpec, PairEnd, PairEnds } from "./pair_ends.ts";
 import { keyLengthAt, PairRecords, type PairStamp, stampedDigest, startOfKey } from "./pair_records.ts";
@@ -189,12 +189,7 @@ export class PairStore {
 
   /** Removes the first pairs of a range, at most `limit`. Returns how many there were without those that had ended. */
   deletePart(part: Part, limit: number, now: Moment): number {
-    const records: number[] = [];
-    if (limit > 0) {
-      for (const record of recordsIn(this.#order.runs, this.#order.spanOf(part.from, part.before))) {
-        if (records.push(record) === limit) break;
-      }
-    }
+    const records = this.#order.firstIn(this.#order.spanOf(part.from, part.before), limit);
     let count = 0;
     for (const record of records) if (this.#remove(record, now)) count++;
     return count;
@@ -278,11 +273,11 @@ export class PairStore {
     return this.#order.countIn(this.#order.spanOf(from, before));
   }
 
-  /** The present pairs of a range in key order. Valid until the next write. */
-  *walk({ from, before, isReverse }: Part): Generator<SeenPair> {
-    for (const record of recordsIn(this.#order.runs, this.#order.spanOf(from, before), isReverse)) {
-      yield this.#seen(record);
-    }
+  /** The first pairs of a range; undefined if they have more than `maxBytes`. Valid until the next write. */
+  firstIn({ from, before, isReverse }: Part, limit: number, maxBytes: number): SeenPair[] | undefined {
+    const records = this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
+    const sizeBytes = records.reduce((sum, record) => sum + this.#records.sizeBytesOf(record), 0);
+    return sizeBytes > maxBytes ? undefined : records.map((record) => this.#seen(record));
   }
 
   /** The pairs of a range as they are now, whatever is written during the walk. By default all pairs. */

@@ -17,7 +17,7 @@ import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../machine/mod.ts";
 import type { Moment } from "./leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./pair_ends.ts";
 import { keyLengthAt, startOfKey } from "./pair_records.ts";
-import type { Part, SeenPair } from "./pair_store.ts";
+import type { PairStore, Part, SeenPair } from "./pair_store.ts";
 import { quickCount, slowCount, withPauses } from "./present_pairs.ts";
 import type { KeyValueState } from "./state.ts";
 
@@ -25,6 +25,8 @@ import type { KeyValueState } from "./state.ts";
 const ANSWER_BYTES = 64 * 1024;
 /** Ranges with fewer pairs are read at once, if they fit into one answer. */
 const READ_AT_ONCE = 1_024;
+/** What an answer says of a pair besides its key and value takes at least so much. */
+const LEAST_STAMP_BYTES = 5;
 /** The buffer for the pairs of an answer begins with this size. */
 const FIRST_PAIRS_BYTES = 1_024;
 
@@ -53,30 +55,49 @@ function readAtOnce(
   let left = READ_AT_ONCE;
   let leftBytes = maxBytes;
   for (const [number, range] of ranges.entries()) {
-    if (isForOneKey(range)) {
-      const pair = pairs.seen(range.from, state.now);
-      leftBytes -= range.select === "count" ? 0 : pair?.bytes.length ?? 0;
-      if (leftBytes < 0) return undefined;
-      answers.push(answerOfOne(number, range, pair, state.now));
-      continue;
-    }
-    if (state.mayHavePast(pairs)) return undefined;
-    const part = partOf(range);
-    const count = pairs.countIn(part);
-    if (range.select === "count") {
-      answers.push(countAnswer(number, range, count));
-      continue;
-    }
-    left -= range.limit === 0 ? count : Math.min(count, range.limit);
-    if (left < 0) return undefined;
-    for (const make of new RangeAnswers(number, range, state.now, leftBytes).of(pairs.walk(part))) {
-      const answer = make();
-      leftBytes -= answer.length;
-      if (leftBytes < 0) return undefined;
-      answers.push(answer);
-    }
+    const found = isForOneKey(range)
+      ? findOne(pairs, range, state.now)
+      : findSome(pairs, range, state, left, leftBytes);
+    const answer = found && wholeAnswer(number, range, found, state.now, leftBytes);
+    if (found === undefined || answer === undefined) return undefined;
+    left -= found.pairs.length;
+    leftBytes -= answer.length;
+    answers.push(answer);
   }
   return answers;
+}
+
+/** The pairs of a range that are to be shown, and how many it has in all. */
+interface Found {
+  readonly pairs: readonly SeenPair[];
+  readonly all: number;
+}
+
+function findOne(store: PairStore, { from, select }: Range, now: Moment): Found {
+  const pair = store.seen(from, now);
+  return pair === undefined ? { pairs: [], all: 0 } : { pairs: select === "count" ? [] : [pair], all: 1 };
+}
+
+/** Gives up early where it can tell that the answer would be too long. */
+function findSome(
+  store: PairStore,
+  range: Range,
+  state: KeyValueState,
+  maxCount: number,
+  maxBytes: number,
+): Found | undefined {
+  if (state.mayHavePast(store)) return undefined;
+  const all = store.countIn(partOf(range));
+  if (range.select === "count") return { pairs: [], all };
+  const count = limited(range, all);
+  if (count > maxCount) return undefined;
+  const maxPairBytes = range.select === "pairs" ? maxBytes - count * LEAST_STAMP_BYTES : Infinity;
+  const pairs = store.firstIn(partOf(range), count, maxPairBytes);
+  return pairs && { pairs, all };
+}
+
+function limited({ limit }: Range, count: number): number {
+  return limit === 0 ? count : Math.min(count, limit);
 }
 
 /** Whether the range can hold no key but its first. Such a key is looked up by its hash, which is much faster. */
@@ -90,23 +111,28 @@ function isForOneKey({ from, before }: Range): boolean {
 /** Short answers are put together in one writer and copied: a buffer for each would cost more than all the rest. */
 const shared = new ByteWriter(2_048);
 const arena = new ByteArena();
-const MAX_SHARED_BYTES = 1_024;
 
-/** The answer for a range of one key. */
-function answerOfOne(number: number, { select }: Range, pair: SeenPair | undefined, now: Moment): Uint8Array {
-  const isShort = pair === undefined || pair.bytes.length <= MAX_SHARED_BYTES;
-  const writer = isShort ? shared : new ByteWriter(pair.bytes.length + 64);
-  writer.reset();
-  writer.varint(number);
-  if (pair === undefined || select === "count") writer.varint(0);
-  else {
-    writer.varint(1);
-    writePair(writer, pair, select === "pairs", now);
+/** The only answer for a range; undefined if it is longer than about `maxBytes`. */
+function wholeAnswer(
+  number: number,
+  range: Range,
+  { pairs, all }: Found,
+  now: Moment,
+  maxBytes: number,
+): Uint8Array | undefined {
+  const isValueWanted = range.select === "pairs";
+  shared.reset();
+  shared.varint(number);
+  shared.varint(pairs.length);
+  for (const pair of pairs) {
+    if (shared.length + (isValueWanted ? pair.bytes.length : 0) > maxBytes) return undefined;
+    writePair(shared, pair, isValueWanted, now);
   }
-  writer.varint(pair === undefined ? 0 : 1);
-  writer.u8(1);
-  writer.u8(0);
-  return isShort ? arena.copy(writer.view()) : writer.view();
+  const count = limited(range, all);
+  shared.varint(count);
+  shared.u8(1);
+  shared.u8(all > count ? 1 : 0);
+  return arena.copy(shared.view());
 }
 
 /** The space is looked up only when the first answer is taken, because it may have been dropped by then. */
@@ -147,10 +173,10 @@ function answersOfNone(ranges: readonly Range[]): Uint8Array[] {
 }
 
 /** The answer that gives the number of pairs in a range. */
-function countAnswer(range: number, { limit }: Range, all: number): Uint8Array {
-  const count = limit === 0 ? all : Math.min(all, limit);
+function countAnswer(number: number, range: Range, all: number): Uint8Array {
+  const count = limited(range, all);
   const writer = new ByteWriter(16);
-  READ_ANSWER.write(writer, { range, pairs: [], count, isEnd: true, hasMore: all > count });
+  READ_ANSWER.write(writer, { range: number, pairs: [], count, isEnd: true, hasMore: all > count });
   return writer.finish();
 }
 
@@ -159,14 +185,12 @@ class RangeAnswers {
   readonly #number: number;
   readonly #range: Range;
   readonly #now: Moment;
-  readonly #answerBytes: number;
   #pairs = new ByteWriter(FIRST_PAIRS_BYTES);
   /** The number of pairs in the writer, and in the range so far. */
   #written = 0;
   #count = 0;
 
-  constructor(number: number, range: Range, now: Moment, answerBytes = ANSWER_BYTES) {
-    this.#answerBytes = answerBytes;
+  constructor(number: number, range: Range, now: Moment) {
     this.#number = number;
     this.#range = range;
     this.#now = now;
@@ -188,7 +212,7 @@ class RangeAnswers {
       this.#count++;
       if (!this.#hasRoomFor(pair)) {
         yield finishPart;
-        this.#pairs = new ByteWriter(this.#answerBytes + FIRST_PAIRS_BYTES); // so that it need not grow by steps
+        this.#pairs = new ByteWriter(ANSWER_BYTES + FIRST_PAIRS_BYTES); // so that it need not grow by steps
       }
       this.#written++;
       writePair(this.#pairs, pair, select === "pairs", this.#now);
@@ -200,7 +224,7 @@ class RangeAnswers {
   #hasRoomFor({ bytes }: SeenPair): boolean {
     const { length } = this.#pairs;
     const isTooLong = this.#range.select === "pairs" && length + bytes.length > MAX_VALUE_BYTES;
-    return length === 0 || (length <= this.#answerBytes && !isTooLong);
+    return length === 0 || (length <= ANSWER_BYTES && !isTooLong);
   }
 
   /** Completes a READ_ANSWER of packraft whose pairs are already written. */

@@ -16,6 +16,7 @@ import type { Watches } from "./watches.ts";
 export const REMOVED_AT_ONCE = 500;
 
 export class KeyValueState {
+  readonly hashSeed: number;
   readonly spaces: Spaces;
   readonly leases = new Leases();
   #timeMs = 0;
@@ -31,6 +32,7 @@ export class KeyValueState {
    * @param watches hears of all changes
    */
   constructor(hashSeed: number, watches: Watches) {
+    this.hashSeed = hashSeed;
     this.spaces = new Spaces(hashSeed, watches);
   }
 
@@ -73,7 +75,7 @@ export class KeyValueState {
     const { now, spaces } = this;
     const isDue = spaces.dueTimeMs <= now.timeMs || spaces.dueElapsedMs <= now.elapsedMs;
     if (isDue) this.removeExpired(spaces.inUse(), REMOVED_AT_ONCE);
-    this.#removeLeases();
+    this.removeEndedLeases(REMOVED_AT_ONCE);
   }
 
   /** Removes up to `most` pairs whose time is up. */
@@ -81,11 +83,11 @@ export class KeyValueState {
     this.#removePairs(spaces, most, (ends) => ends.firstPast(this.now));
   }
 
-  /** Removes the pairs of each lease, then the lease. */
-  #removeLeases(): void {
+  /** Removes the pairs of each lease that is over, then the lease: up to `most` of both together. */
+  removeEndedLeases(most: number): void {
     const { now, leases } = this;
     let spaces: Space[] | undefined;
-    for (let left = REMOVED_AT_ONCE; left > 0 && leases.first?.isOver(now); left--) {
+    for (let left = most; left > 0 && leases.first?.isOver(now); left--) {
       const lease = leases.first;
       spaces ??= this.spaces.inUse().filter(({ pairs }) => pairs.ends.hasLeases);
       left = this.#removePairs(spaces, left, (ends) => ends.firstOf(lease));

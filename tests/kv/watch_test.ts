@@ -270,6 +270,18 @@ Deno.test("the end of a lease is told at once, however many other pairs have exp
   assertEquals(watcher.take(), ["4 expired lock"]);
 });
 
+Deno.test("the pairs of ended leases go as fast as writers set new ones, and each end is told", () => {
+  const machine = new KeyValueMachine();
+  const watcher = new Watcher(machine, {});
+  for (let lease = 1; lease < 20; lease += 2) {
+    apply(machine, lease, commandOf("grantLease", { ttlMs: 25 }), 10 * lease - 10);
+    const sets = Array.from({ length: 1_000 }, (_, i) => set(`${lease}/${i}`, "", { lease }));
+    apply(machine, lease + 1, atomic(sets), 10 * lease);
+    assertEquals(machine.itemCount, 1_000);
+  }
+  assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
+});
+
 Deno.test("pairs that expire go as fast as writers set new ones, and each end is told", () => {
   const machine = new KeyValueMachine();
   const watcher = new Watcher(machine, {});

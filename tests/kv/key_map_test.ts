@@ -1,0 +1,21 @@
+import { assertEquals } from "@std/assert";
+import { keyHash } from "../../src/kv/key_index.ts";
+import { KeyMap } from "../../src/kv/key_map.ts";
+import { bytes } from "./commands.ts";
+
+function collidingKeys(): [Uint8Array, Uint8Array] {
+  const numbers = new Map<number, number>();
+  for (let number = 0;; number++) {
+    const key = bytes(`key ${number}`);
+    const hash = keyHash(0, key, 0, key.length);
+    if (numbers.has(hash)) return [bytes(`key ${numbers.get(hash)}`), key];
+    numbers.set(hash, number);
+  }
+}
+
+Deno.test("KeyMap keeps two keys with one hash apart: else nodes with different seeds would diverge", () => {
+  const [a, b] = collidingKeys();
+  const map = new KeyMap<number>(0);
+  assertEquals([map.swap(a, 1), map.get(b), map.swap(b, 2)], [undefined, undefined, undefined]);
+  assertEquals([map.swap(b.slice(), 3), map.get(a), map.get(b)], [2, 1, 3]);
+});
