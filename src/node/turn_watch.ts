@@ -9,8 +9,10 @@
  */
 import type { TroubleLog } from "./trouble_log.ts";
 
-/** A turn should end after this time. */
+/** No turn should take longer. */
 const LONG_MS = 10;
+/** Work that can be split stops here. Its last piece comes on top, and a timer's turn may follow a socket's at once. */
+const SPLIT_MS = 4;
 /** The most work after a slow sync. With more, a disk that stalls for half an election timeout would depose a leader. */
 const MAX_EXTRA_MS = 30;
 /** The log shows turns of at least this length. On a busy machine any turn may take some ten milliseconds. */
@@ -56,7 +58,7 @@ export class TurnWatch {
    */
   get isLong(): boolean {
     return this.#now() - this.#beganMs >
-      Math.max(LONG_MS, this.#waitedMs + Math.min(this.#waitedMs, MAX_EXTRA_MS));
+      Math.max(SPLIT_MS, this.#waitedMs + Math.min(this.#waitedMs, MAX_EXTRA_MS));
   }
 
   /** The turn is over. `luid` is called only if the turn was long: there are thousands of turns a second. */

@@ -323,7 +323,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       this.#output.answered?.();
     }
     const readies = [first];
-    while (this.#write()) readies.push(this.#begin());
+    while (this.#write()) readies.push(this.#begin(first.committed.length === 0));
     for (const ready of readies) if (ready !== first || !isLeader) this.#finish(ready);
     if (readies.every(({ chunksToStore }) => chunksToStore.length === 0)) {
       return readies.some(({ committed }) => committed.length > 0);
@@ -335,8 +335,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   /** Sends what may be sent, and queues what must become durable. */
-  #begin(): Ready {
-    const ready = this.#raft.ready(1); // one batch at a time: each may take milliseconds
+  #begin(mayApply = true): Ready {
+    const ready = this.#raft.ready(mayApply ? 1 : 0); // one batch between two looks at the clock: each may take ms
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);

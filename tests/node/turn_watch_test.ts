@@ -7,12 +7,12 @@ Deno.test("TurnWatch counts long turns, and names what a very long one began wit
   let nowMs = 0;
   const now = () => nowMs;
   const watch = new TurnWatch(new TroubleLog((line) => lines.push(line), now), now);
-  for (const [tookMs, count] of [[5, 1], [30, 1], [250, 3]] as const) {
+  for (const [tookMs, count] of [[4, 1], [5, 1], [30, 1], [250, 3]] as const) {
     watch.begin("AppendEntriesRequest");
     for (let i = 0; i < count; i++) watch.countInput();
     assertEquals(watch.isLong, false);
     nowMs += tookMs;
-    assertEquals(watch.isLong, tookMs > 10);
+    assertEquals(watch.isLong, tookMs > 4);
     watch.end(() => "turn-7");
   }
   assertEquals(lines, [
@@ -32,7 +32,7 @@ Deno.test("TurnWatch lets a turn work for as long as it has waited for a slow di
     while (!watch.isLong) nowMs++;
     return nowMs - syncedMs;
   });
-  assertEquals(workedMs, [21, 10, 31]);
+  assertEquals(workedMs, [21, 4, 31]);
 });
 
 Deno.test("TurnWatch sees what belongs to no turn", () => {

@@ -74,6 +74,16 @@ Deno.test("a leader sends heartbeats while it works through a backlog, though ea
   assertEquals(fixture.sent.filter(({ to }) => to === 3).length, 2);
 });
 
+Deno.test("a long turn applies no second batch after its sync, and asks for another turn at once", () => {
+  const fixture = leaderWithBacklog(20);
+  const { lastApplied } = fixture.replica.view();
+  fixture.put("w21", 21);
+  fixture.did.length = 0;
+  fixture.replica.flush();
+  assertEquals([fixture.did.includes("sync"), fixture.replica.view().lastApplied], [true, lastApplied + 1]);
+  assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true);
+});
+
 const ALL = { space: "", from: new Uint8Array(), before: new Uint8Array() };
 const sets = (count: number) => atomic(Array.from({ length: count }, (_, i) => mutation("set", `${i}`)));
 const BATCHES: readonly [string, Uint8Array, number[]][] = [
