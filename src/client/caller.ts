@@ -71,7 +71,6 @@ export class Caller {
   call(request: ClientRequest, limits: CallLimits, user: CallUser): void {
     if (request.type === "PutRequest" && this.#group?.add(request, limits, user) === true) return;
     this.#sendGroup(); // requests leave in the order of the calls
-    if (request.type === "SnapshotRequest") return this.#sendAfterPing(request, limits, user);
     if (request.type !== "PutRequest") return this.#send(request, limits, user);
     this.#group = new PutGroup(request, limits, user);
     this.#shared.platform.soon(this.#sendGroup);
@@ -120,13 +119,6 @@ export class Caller {
       this.#goOn(request, limits, user, server, outcome);
     if (this.#askLeader(request, limits, ended)) return;
     this.#pursue({ request, limits, user });
-  }
-
-  /** For a request that stays with one server for all its time. The ping puts frozen servers last in the order. */
-  #sendAfterPing(request: ClientRequest, limits: CallLimits, user: CallUser): void {
-    const send = () => this.#send(request, limits, user);
-    if (this.#options.servers.length === 1) return send();
-    this.#send({ type: "PingRequest" }, limits, { answered: send, failed: (error) => user.failed(error) });
   }
 
   readonly #sendGroup = (): void => {

@@ -116,7 +116,10 @@ export class Pursuit {
     const { platform, servers } = this.#shared;
     // In a later step: the connection that tells the outcome is in the middle of its own work.
     const ended = (outcome: Outcome) => platform.soon(() => this.goOn(server, outcome));
-    const { request, pages } = this.#call;
+    const { request, limits, pages } = this.#call;
+    if (request.type === "SnapshotRequest") {
+      return servers.attemptSnapshot(server, this.#leftMs(), limits.signal, ended);
+    }
     // Other calls must not wait for the last page: it may take long, or the reader may never want it.
     if (pages !== undefined) {
       pages.onBegun = (response) => this.#learn(server, { kind: "answered", response }, this.#isForLeader);

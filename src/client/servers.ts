@@ -4,6 +4,7 @@
  * @module
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
+import { onAbort } from "./abort_listeners.ts";
 import { Connection, type Outcome } from "./connection.ts";
 import type { MeantCluster } from "./greeting.ts";
 import type { EventPlatform } from "./event_platform.ts";
@@ -64,14 +65,12 @@ export class Servers {
     ended: (outcome: Outcome) => void,
     pages?: PageQueue,
   ): void {
-    // A snapshot may use all the time that is left: another node would only begin another snapshot.
-    const isSnapshot = request.type === "SnapshotRequest";
-    const limitMs = isSnapshot ? leftMs : Math.min(leftMs, this.#options.attemptTimeoutMs);
+    const limitMs = Math.min(leftMs, this.#options.attemptTimeoutMs);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A long answer gets a connection of its own, so that other requests do not wait behind it and the client can end
-    // it. News comes in small pieces and can be ended separately. A snapshot must outlast the limits of others.
+    // it. News comes in small pieces and can be ended separately.
     const isForNews = request.type === "SubscribeRequest";
-    const isOneShot = this.#options.isOneShot || isSnapshot || (pages !== undefined && !isForNews);
+    const isOneShot = this.#options.isOneShot || (pages !== undefined && !isForNews);
     const connection = isOneShot ? this.#connect(server) : this.#connectionTo(server);
     if (isOneShot) this.#oneShots.add(connection);
     try {
@@ -84,6 +83,38 @@ export class Servers {
       if (this.#oneShots.delete(connection)) connection.close();
       throw error;
     }
+  }
+
+  /**
+   * The same for a snapshot. It may use all the time that is left, because another node would only begin another one.
+   * So it has its own connection, which the limits of other requests cannot end. A ping proves that connection first.
+   */
+  attemptSnapshot(
+    server: ServerAddress,
+    leftMs: number,
+    signal: AbortSignal | undefined,
+    ended: (outcome: Outcome) => void,
+  ): void {
+    const deadlineMs = this.turnMs + leftMs;
+    const connection = this.#connect(server);
+    this.#oneShots.add(connection);
+    const stopListening = onAbort(signal, () => connection.close());
+    const settle = this.#closingFirst(connection, (outcome) => {
+      stopListening();
+      ended(outcome);
+    });
+    const ask = () =>
+      void connection.ask(
+        { type: "SnapshotRequest" },
+        Math.max(0, deadlineMs - this.turnMs),
+        this.turnMs,
+        settle,
+      );
+    if (this.#options.servers.length === 1) return ask();
+    const limitMs = Math.min(leftMs, this.#options.attemptTimeoutMs);
+    const pinged = (outcome: Outcome) =>
+      outcome.kind === "answered" && outcome.responses[0]?.type === "PingResponse" ? ask() : settle(outcome);
+    connection.ask({ type: "PingRequest" }, limitMs, this.turnMs, pinged, undefined, leftMs);
   }
 
   /** Whether the token may go to this server: the client was told of it, or a server that it was told of names it. */

@@ -29,6 +29,8 @@ export class FakeCluster implements EventPlatform {
   readonly caller: Caller;
   readonly asked: { node: number; type: ClientRequest["type"] }[] = [];
   frozen: readonly number[] = [];
+  /** The nodes whose new connections carry nothing. */
+  full: readonly number[] = [];
   /** 0 for none. */
   leader = 3;
   answerMs = 1;
@@ -62,7 +64,7 @@ export class FakeCluster implements EventPlatform {
   connect(_host: string, node: number, { opened }: Connecting): () => void {
     let events: StreamEvents | undefined;
     let buffer: Uint8Array;
-    const lossCount = this.#lossCount;
+    const lossCount = this.full.includes(node) ? -1 : this.#lossCount;
     const write = (bytes: Uint8Array) => {
       this.soon(() => events?.taken(0));
       for (const packet of packetsIn(bytes)) {

@@ -301,3 +301,24 @@ Deno.test("a snapshot stays at its node when a hasty call finds that node silent
   cluster.pass(3_000);
   assertEquals(cluster.takeAsked("SnapshotRequest"), [1]);
 });
+
+Deno.test("a snapshot leaves a node that answers only on the connections that it has", () => {
+  const cluster = new FakeCluster();
+  cluster.call(1, GET_STALE);
+  cluster.full = [1];
+  cluster.call(1, { type: "SnapshotRequest" });
+  assertEquals(cluster.takeAsked("SnapshotRequest"), [2]);
+});
+
+Deno.test("an aborted snapshot leaves nothing that waits, and the next one goes to the same node", () => {
+  const cluster = new FakeCluster();
+  const abort = new AbortController();
+  cluster.override = (_, { type }) => type === "SnapshotRequest" ? "silence" : undefined;
+  cluster.begin(1, { type: "SnapshotRequest" }, { timeoutMs: 600_000, signal: abort.signal });
+  cluster.pass(10);
+  abort.abort();
+  cluster.pass(10);
+  assertEquals(cluster.timers.size, 0);
+  cluster.call(1, { type: "SnapshotRequest" });
+  assertEquals(cluster.takeAsked("SnapshotRequest"), [1, 1]);
+});
