@@ -7,13 +7,14 @@
  * @module
  */
 import Table from "cli-table3";
+import { appendPacket, ByteWriter } from "../packraft/mod.ts";
 import { connect, type DraftyStore, type Lifetime, type Watched } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 import { LONG_MS, standstillsIn } from "./watched_node.ts";
 
 /** Prepares the store, and returns what is measured. That may return a remark. */
-type Use = (store: DraftyStore) => Promise<() => Promise<unknown>>;
+type Use = (store: DraftyStore, cluster: TestCluster) => Promise<() => Promise<unknown>>;
 
 const LIMIT_MS = 30_000;
 
@@ -43,6 +44,30 @@ async function hear(store: DraftyStore, watched: Watched, after: string, count =
     if (--left === 0) return;
   }
   throw new Error("news is missing");
+}
+
+/** One put from each of 1,000 new clients. They share a connection, which is much quicker. */
+async function putAsThousand(cluster: TestCluster): Promise<void> {
+  const writer = new ByteWriter();
+  const key = Uint8Array.of(1);
+  for (let i = 0; i < 1_000; i++) {
+    const clientId = crypto.getRandomValues(new Uint8Array(16));
+    const message = { type: "PutRequest", clientId, sequence: 1, answeredUpTo: 0, key, value: key } as const;
+    appendPacket(writer, { family: "request", envelope: { transactionId: `${i}` }, message });
+  }
+  const { host, clientPort } = cluster.node(await cluster.waitForLeader()).address;
+  const connection = await Deno.connect({ hostname: host, port: clientPort });
+  await connection.writable.getWriter().write(writer.view());
+  await connection.closeWrite();
+  await Array.fromAsync(connection.readable);
+}
+
+async function snapshotOf(cluster: TestCluster): Promise<() => Promise<string>> {
+  await cluster.waitForEqualApplied();
+  return async () => {
+    using client = cluster.client();
+    return `${(await client.snapshot()).totalBytes} B`;
+  };
 }
 
 const USES: Readonly<Record<string, Use>> = {
@@ -108,6 +133,18 @@ const USES: Readonly<Record<string, Use>> = {
       return `${(await store.cluster.status()).keyCount} still held`;
     };
   },
+  "a snapshot of 500,000 short pairs": async (store, cluster) => {
+    await fill(store, 500);
+    return snapshotOf(cluster);
+  },
+  "a snapshot of 65,000 leases": async (store, cluster) => {
+    for (let i = 0; i < 130; i++) await times(500, () => store.lease({ ttlMs: 600_000 }));
+    return snapshotOf(cluster);
+  },
+  "a snapshot of 65,000 clients": async (_store, cluster) => {
+    for (let i = 0; i < 65; i++) await putAsThousand(cluster);
+    return snapshotOf(cluster);
+  },
   "6,400 lists of 500 pairs": async (store) => {
     await fill(store, 1);
     await putSome(store);
@@ -129,7 +166,7 @@ async function measure(use: Use): Promise<(string | number)[]> {
   for (const node of cluster.nodes) Object.assign(node, { program, permissions: ["--allow-all"] });
   await cluster.startAll();
   await using store = await connect({ servers: cluster.servers, timeoutMs: LIMIT_MS });
-  const work = await use(store);
+  const work = await use(store, cluster);
   const [term, sinceMs] = [await termOf(cluster), Date.now()];
   const remark = await work().catch((error) => `failed: ${error.code ?? error.message}`);
   const tookMs = Date.now() - sinceMs;

@@ -49,9 +49,14 @@ export function* pagesOf({ spaces, leases, now }: KeyValueState): Generator<Uint
     return { name, digest, size, pairs: pairs.capture() };
   });
   try {
-    const all = leases.all().map(({ id, ttlMs, dueMs }) => [id, ttlMs, dueMs]);
+    const all = leases.all();
+    const dueMs = all.map((lease) => lease.dueMs); // nothing else of a lease can change
     yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length]);
-    yield* itemPages(all, (writer, numbers) => numbers.forEach((number) => writer.varint(number)));
+    yield* itemPages(all.entries(), (writer, [place, { id, ttlMs }]) => {
+      writer.varint(id);
+      writer.varint(ttlMs);
+      writer.varint(dueMs[place] ?? 0);
+    });
     for (const { name, digest, size, pairs } of captured) {
       yield pageOf([digest, size], name);
       yield* itemPages(pairs, writePair);

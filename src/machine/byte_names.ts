@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ByteWriter } from "../../packraft/mod.ts";
 
 /** Reused: `apply` takes an array of small numbers several times as fast as bytes. */
 const codes: number[] = [];
@@ -18,6 +19,11 @@ export function bytesOfName(name: string): Uint8Array {
   const bytes = new Uint8Array(name.length);
   for (let i = 0; i < name.length; i++) bytes[i] = name.charCodeAt(i);
   return bytes;
+}
+
+/** Appends the bytes of a name, without their length. */
+export function writeName(writer: ByteWriter, name: string): void {
+  for (let i = 0; i < name.length; i++) writer.u8(name.charCodeAt(i));
 }
 
 /** Whether a name is that of these bytes. */

@@ -55,9 +55,9 @@ export class KeptResults<Result> {
     return copy;
   }
 
-  *[Symbol.iterator](): Generator<[sequence: number, result: Result]> {
-    for (const [place, result] of this.#results.entries()) {
-      if (result !== undefined) yield [this.#sequences[place] ?? 0, result];
+  forEach(visit: (sequence: number, result: Result) => void): void {
+    for (let place = this.#first; place < this.#results.length; place++) {
+      visit(this.#sequences[place] ?? 0, this.#results[place] as Result);
     }
   }
 

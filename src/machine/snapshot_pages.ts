@@ -29,7 +29,7 @@ import {
   MAX_RESULT_BYTES,
   PackraftError,
 } from "../../packraft/mod.ts";
-import { bytesOfName, nameOfBytes } from "./byte_names.ts";
+import { nameOfBytes, writeName } from "./byte_names.ts";
 import { KeptResults } from "./kept_results.ts";
 import { bytesOf, type Kept, keptOf, type Session, type Sessions } from "./sessions.ts";
 import type { LoggedTime } from "./state_machine.ts";
@@ -125,15 +125,16 @@ export function readSessions(page: Uint8Array, sessions: Sessions): number {
 }
 
 function writeSession(writer: ByteWriter, name: string, { forgottenUpTo, results }: Session): void {
-  writer.raw(bytesOfName(name));
+  writeName(writer, name);
   writer.varint(forgottenUpTo);
   writer.varint(results.size);
-  for (const [sequence, { index, digest, result }] of results) {
+  results.forEach((sequence, { index, digest, result }) => {
     writer.varint(sequence);
     writer.varint(index);
     writer.u32(digest >>> 0);
-    writer.bytes(bytesOfName(result));
-  }
+    writer.varint(result.length);
+    writeName(writer, result);
+  });
 }
 
 function readSession(reader: ByteReader): Session {

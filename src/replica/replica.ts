@@ -185,7 +185,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   work(): void {
     if (!this.#snapshots.isUnderWay) return;
     // A full disk keeps nothing for followers: this snapshot may be the only way to get room.
-    const taken = this.#snapshots.slice(this.#nowMs, this.isDiskFull ? Infinity : this.#raft.wantedAfter);
+    const wantedAfter = this.isDiskFull ? Infinity : this.#raft.wantedAfter;
+    const taken = this.#snapshots.slice(this.#nowMs, wantedAfter, this.#isTurnLong);
     if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
   }
 
@@ -440,8 +441,6 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const { lastApplied: upTo } = this.#store;
     if (upTo > 0) this.#raft.step({ kind: "applied", upTo, stateHashes: [this.#store.digest] });
   }
-
-  // -------------------------------------------------------------------------------------------- within
 
   #nameCluster(): void {
     this.#options.storage.nameCluster(this.#store.configuration?.clusterUid ?? "");

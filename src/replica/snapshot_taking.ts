@@ -79,11 +79,11 @@ export class SnapshotTaking {
   }
 
   /** Goes on for a slice. If it is the last, the log after `wantedAfter` stays. */
-  slice(nowMs: number, wantedAfter: number): SliceResult {
+  slice(nowMs: number, wantedAfter: number, isTurnLong: () => boolean): SliceResult {
     const job = this.#job;
     if (job === undefined) return { kind: "failed", reason: "none was begun" };
     try {
-      if (this.#writeSlice(job)) return { kind: "more" };
+      if (this.#writeSlice(job, isTurnLong)) return { kind: "more" };
       const info = job.writer.finish(wantedAfter);
       this.#job = undefined;
       this.#leftBytes = this.#storage.logBytes;
@@ -119,12 +119,13 @@ export class SnapshotTaking {
   }
 
   /** Whether there is more to write. */
-  #writeSlice({ writer, pages }: Job): boolean {
+  #writeSlice({ writer, pages }: Job, isTurnLong: () => boolean): boolean {
     const untilBytes = writer.writtenBytes + SLICE_BYTES;
     while (writer.writtenBytes < untilBytes) {
       const { value, done } = pages.next();
       if (done) return false;
       writer.write(value);
+      if (isTurnLong()) break; // many short items take far longer than their bytes tell
     }
     writer.sync();
     return true;

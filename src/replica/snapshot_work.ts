@@ -86,8 +86,8 @@ export class SnapshotWork<Asker> {
   }
 
   /** Does a slice of the work. Returns the snapshot if it is durable now. */
-  slice(nowMs: number, wantedAfter: number): LogPosition | undefined {
-    const result = this.#taking.slice(nowMs, wantedAfter);
+  slice(nowMs: number, wantedAfter: number, isTurnLong: () => boolean): LogPosition | undefined {
+    const result = this.#taking.slice(nowMs, wantedAfter, isTurnLong);
     switch (result.kind) {
       case "more":
         return undefined;

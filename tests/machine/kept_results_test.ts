@@ -2,6 +2,12 @@ import { assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { KeptResults } from "../../src/machine/kept_results.ts";
 
+function entriesOf(results: KeptResults<string>): [number, string][] {
+  const entries: [number, string][] = [];
+  results.forEach((sequence, result) => entries.push([sequence, result]));
+  return entries;
+}
+
 Deno.test("KeptResults is a map in the order of its keys, and a copy of it stays as it was", () => {
   const steps = fc.array(fc.oneof(fc.nat(60), fc.constant("shift" as const)), {
     maxLength: 200,
@@ -20,12 +26,12 @@ Deno.test("KeptResults is a map in the order of its keys, and a copy of it stays
         model.push([step, `${turn}`]);
         model = model.toSorted(([a], [b]) => a - b);
       }
-      assertEquals([[...results], results.size, results.lowest], [
+      assertEquals([entriesOf(results), results.size, results.lowest], [
         model,
         model.length,
         model[0]?.[0] ?? Infinity,
       ]);
-      assertEquals([...copy], before);
+      assertEquals(entriesOf(copy), before);
     }
   }));
 });
