@@ -110,7 +110,7 @@ export class Servers {
         this.turnMs,
         settle,
       );
-    if (this.#options.servers.length === 1) return ask();
+    if (this.#options.servers.length === 1) return ask(); // there is no other to go to
     const limitMs = Math.min(leftMs, this.#options.attemptTimeoutMs);
     const pinged = (outcome: Outcome) =>
       outcome.kind === "answered" && outcome.responses[0]?.type === "PingResponse" ? ask() : settle(outcome);

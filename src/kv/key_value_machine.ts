@@ -207,7 +207,7 @@ export class KeyValueMachine implements StateMachine {
   *pairsOfLease(id: number): Generator<LeasedKey> {
     const lease = this.#state.leases.get(id);
     if (lease === undefined) return;
-    for (const { name, pairs } of this.#state.spaces.inUse()) {
+    for (const { name, pairs } of this.#state.spaces.of(lease)) {
       for (const key of pairs.ends.keysOf(lease)) yield { space: name, key };
     }
   }

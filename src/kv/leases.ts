@@ -26,11 +26,22 @@ export class Lease implements HeapItem {
   endsAtMs: number;
   /** The index of the entry that ended the lease early. */
   endedBy = Infinity;
+  /** The spaces that have pairs with it, sorted. There may be a thousand others. */
+  spaceNames: readonly string[] = [];
 
   constructor(id: number, ttlMs: number, endsAtMs: number) {
     this.id = id;
     this.ttlMs = ttlMs;
     this.endsAtMs = endsAtMs;
+  }
+
+  enter(space: string): void {
+    const place = this.spaceNames.findLastIndex((name) => name < space) + 1;
+    this.spaceNames = this.spaceNames.toSpliced(place, 0, space);
+  }
+
+  leave(space: string): void {
+    this.spaceNames = this.spaceNames.toSpliced(this.spaceNames.indexOf(space), 1);
   }
 
   isOver({ elapsedMs, index }: Moment): boolean {

@@ -63,8 +63,10 @@ export class PairEnds {
   readonly #byLease = new Map<Lease, Heap<PairEnd>>();
 
   readonly #records: Records;
+  readonly #spaceName: string;
 
-  constructor(records: Records) {
+  constructor(records: Records, spaceName: string) {
+    this.#spaceName = spaceName;
     this.#records = records;
     this.#compare = (a, b) =>
       a.atMs - b.atMs || a.version - b.version || records.compareRecords(a.record, b.record);
@@ -81,10 +83,6 @@ export class PairEnds {
     return this.#byElapsed.first?.atMs ?? Infinity;
   }
 
-  get hasLeases(): boolean {
-    return this.#byLease.size > 0;
-  }
-
   add(end: PairEnd): void {
     this.#heapOf(end).add(end);
   }
@@ -92,7 +90,14 @@ export class PairEnds {
   remove(end: PairEnd): void {
     const heap = this.#heapOf(end);
     heap.remove(end);
-    if (end.lease !== undefined && heap.size === 0) this.#byLease.delete(end.lease);
+    if (end.lease === undefined || heap.size > 0) return;
+    this.#byLease.delete(end.lease);
+    end.lease.leave(this.#spaceName);
+  }
+
+  /** The space was dropped. */
+  leaveLeases(): void {
+    for (const lease of this.#byLease.keys()) lease.leave(this.#spaceName);
   }
 
   /** The next pair whose end has passed. */
@@ -125,7 +130,10 @@ export class PairEnds {
   #heapOf({ kind, lease }: PairEnd): Heap<PairEnd> {
     if (lease === undefined) return kind === WALL_CLOCK ? this.#byWallClock : this.#byElapsed;
     let heap = this.#byLease.get(lease);
-    if (heap === undefined) this.#byLease.set(lease, heap = new Heap(this.#compare));
+    if (heap === undefined) {
+      this.#byLease.set(lease, heap = new Heap(this.#compare));
+      lease.enter(this.#spaceName);
+    }
     return heap;
   }
 }

@@ -46,7 +46,7 @@ export class PairStore {
   readonly #index: KeyIndex;
   readonly #changes: SpaceChanges | undefined;
   readonly #order = new KeyOrder(this.#records);
-  readonly #ends = new PairEnds(this.#records);
+  readonly #ends: PairEnds;
   /** The captures that have not ended, the oldest first. */
   readonly #captures: Capture[] = [];
   /** The captures that have ended and have not freed everything yet. */
@@ -69,6 +69,7 @@ export class PairStore {
     this.#untidy = untidy;
     this.#index = new KeyIndex(this.#records, hashSeed);
     this.#changes = changes;
+    this.#ends = new PairEnds(this.#records, changes?.name ?? "");
   }
 
   get size(): number {

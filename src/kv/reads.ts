@@ -112,7 +112,7 @@ function isForOneKey({ from, before }: Range): boolean {
 const shared = new ByteWriter(2_048);
 const arena = new ByteArena();
 
-/** The only answer for a range; undefined if it is longer than about `maxBytes`. */
+/** The only answer for a range; undefined if it is longer than `maxBytes`. */
 function wholeAnswer(
   number: number,
   range: Range,
@@ -130,9 +130,9 @@ function wholeAnswer(
   }
   const count = limited(range, all);
   shared.varint(count);
-  shared.u8(1);
-  shared.u8(all > count ? 1 : 0);
-  return arena.copy(shared.view());
+  shared.u8(1); // isEnd
+  shared.u8(all > count ? 1 : 0); // hasMore
+  return shared.length > maxBytes ? undefined : arena.copy(shared.view());
 }
 
 /** The space is looked up only when the first answer is taken, because it may have been dropped by then. */

@@ -6,6 +6,7 @@
  */
 import { MAX_SPACES } from "../../packraft/mod.ts";
 import { digestOf } from "../machine/digests.ts";
+import type { Lease } from "./leases.ts";
 import { PairStore } from "./pair_store.ts";
 import type { Watches } from "./watches.ts";
 
@@ -89,6 +90,11 @@ export class Spaces {
     return this.#sorted.filter(({ pairs }) => pairs.size > 0);
   }
 
+  /** Those that have pairs with this lease, in the same order. */
+  *of(lease: Lease): Generator<Space> {
+    for (const name of lease.spaceNames) yield this.get(name) as Space;
+  }
+
   get(name: string): Space | undefined {
     return name === "" ? this.native : this.#named.get(name);
   }
@@ -120,6 +126,7 @@ export class Spaces {
     const space = this.#named.get(name);
     if (space === undefined) return 0;
     if (space.pairs.size > 0) this.#watches.changesOf(name).drop(index);
+    space.pairs.ends.leaveLeases();
     this.#named.delete(name);
     this.#sorted = undefined;
     this.#digest = (this.#digest - space.digest) | 0;

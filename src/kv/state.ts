@@ -86,18 +86,16 @@ export class KeyValueState {
   /** Removes the pairs of each lease that is over, then the lease: up to `most` of both together. */
   removeEndedLeases(most: number): void {
     const { now, leases } = this;
-    let spaces: Space[] | undefined;
     for (let left = most; left > 0 && leases.first?.isOver(now); left--) {
       const lease = leases.first;
-      spaces ??= this.spaces.inUse().filter(({ pairs }) => pairs.ends.hasLeases);
-      left = this.#removePairs(spaces, left, (ends) => ends.firstOf(lease));
+      left = this.#removePairs(this.spaces.of(lease), left, (ends) => ends.firstOf(lease));
       if (left > 0) leases.remove(lease);
     }
   }
 
   /** Returns how many more may be removed in this step. */
   #removePairs(
-    spaces: readonly Space[],
+    spaces: Iterable<Space>,
     most: number,
     next: (ends: PairEnds) => PairEnd | undefined,
   ): number {

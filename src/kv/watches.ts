@@ -20,7 +20,7 @@ const RANGE_BYTES = 384;
 /** Receives the changes of one space. */
 export class SpaceChanges {
   readonly #watches: Watches;
-  readonly #name: string;
+  readonly name: string;
   readonly #nameBytes: Uint8Array;
   /**
    * The watchers of the space, valid for one generation. To look them up for each write would cost more than all the
@@ -31,7 +31,7 @@ export class SpaceChanges {
 
   constructor(watches: Watches, name: string) {
     this.#watches = watches;
-    this.#name = name;
+    this.name = name;
     this.#nameBytes = encoder.encode(name);
   }
 
@@ -44,13 +44,13 @@ export class SpaceChanges {
 
   #findIndex(): void {
     this.#generation = this.#watches.generation;
-    this.#index = this.#watches.indexOf(this.#name);
+    this.#index = this.#watches.indexOf(this.name);
   }
 
   /** The whole space was dropped. */
   drop(version: number): void {
     const place = this.#watches.log.add(DROPPED, 0, this.#nameBytes, 0, version, NO_BYTES);
-    this.#watches.indexOf(this.#name)?.touchAll(place);
+    this.#watches.indexOf(this.name)?.touchAll(place);
   }
 }
 

@@ -273,7 +273,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
+    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex, this.#raft.isLeader);
     while (this.#perform() && this.#mayGoOn());
     this.#pace.endFlush(this.#raft.commitIndex);
     this.#receiving.endUpTo(this.#store.lastApplied);
@@ -324,7 +324,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       this.#output.answered?.();
     }
     const readies = [first];
-    while (this.#write()) readies.push(this.#begin(first.committed.length === 0));
+    const mayApply = first.committed.length === 0; // else the flush looks at the clock first
+    while (this.#write()) readies.push(this.#begin(mayApply));
     for (const ready of readies) if (ready !== first || !isLeader) this.#finish(ready);
     if (readies.every(({ chunksToStore }) => chunksToStore.length === 0)) {
       return readies.some(({ committed }) => committed.length > 0);
@@ -337,7 +338,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** Sends what may be sent, and queues what must become durable. */
   #begin(mayApply = true): Ready {
-    const ready = this.#raft.ready(mayApply ? 1 : 0); // one batch between two looks at the clock: each may take ms
+    const ready = this.#raft.ready(mayApply ? 1 : 0); // one batch at a time: each may take milliseconds
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);

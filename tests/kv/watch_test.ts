@@ -282,6 +282,21 @@ Deno.test("the pairs of ended leases go as fast as writers set new ones, and eac
   assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
 });
 
+Deno.test("the pairs of a lease go in the order of their spaces, also after spaces were dropped and made again", () => {
+  const machine = new KeyValueMachine();
+  const sets = Array.from({ length: 400 }, (_, i) => set(`${i}`, "", { lease: 1 }));
+  const commands = [
+    commandOf("grantLease", { ttlMs: 10 }),
+    ...["c", "a", "b", "d"].map((space) => atomic(sets, { space })),
+    ...["a", "b"].map((space) => commandOf("dropSpace", { space })),
+    atomic(sets, { space: "b" }),
+  ];
+  commands.forEach((command, at) => apply(machine, at + 1, command));
+  const watchers = ["b", "c", "d"].map((space) => new Watcher(machine, { space }));
+  apply(machine, 9, commandOf("endLease", { lease: 1 }));
+  assertEquals(watchers.map((watcher) => watcher.take().length), [400, 100, 0]);
+});
+
 Deno.test("pairs that expire go as fast as writers set new ones, and each end is told", () => {
   const machine = new KeyValueMachine();
   const watcher = new Watcher(machine, {});
