@@ -7,10 +7,10 @@
  * @module
  */
 import Table from "cli-table3";
-import { appendPacket, ByteWriter } from "../packraft/mod.ts";
 import { connect, type DraftyStore, type Lifetime, type Watched } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
+import { RawConnection } from "../tests/end_to_end/raw_connection.ts";
 import { LONG_MS, standstillsIn } from "./watched_node.ts";
 
 /** Prepares the store, and returns what is measured. That may return a remark. */
@@ -48,18 +48,14 @@ async function hear(store: DraftyStore, watched: Watched, after: string, count =
 
 /** One put from each of 1,000 new clients. They share a connection, which is much quicker. */
 async function putAsThousand(cluster: TestCluster): Promise<void> {
-  const writer = new ByteWriter();
+  using connection = await RawConnection.open(cluster.node(await cluster.waitForLeader()).address.clientPort);
   const key = Uint8Array.of(1);
   for (let i = 0; i < 1_000; i++) {
     const clientId = crypto.getRandomValues(new Uint8Array(16));
-    const message = { type: "PutRequest", clientId, sequence: 1, answeredUpTo: 0, key, value: key } as const;
-    appendPacket(writer, { family: "request", envelope: { transactionId: `${i}` }, message });
+    await connection.request({ type: "PutRequest", clientId, sequence: 1, answeredUpTo: 0, key, value: key });
   }
-  const { host, clientPort } = cluster.node(await cluster.waitForLeader()).address;
-  const connection = await Deno.connect({ hostname: host, port: clientPort });
-  await connection.writable.getWriter().write(writer.view());
-  await connection.closeWrite();
-  await Array.fromAsync(connection.readable);
+  await connection.finish();
+  await connection.closed();
 }
 
 async function snapshotOf(cluster: TestCluster): Promise<() => Promise<string>> {

@@ -8,7 +8,6 @@
  *
  * @module
  */
-import type { ByteReader } from "./byte_reader.ts";
 import {
   MAX_CHECKS,
   MAX_FAILED_CHECKS,
@@ -161,24 +160,17 @@ export const MUTATION: Schema<Mutation> = withDirectRead(
   (reader) => ({
     kind: MUTATION_KIND.read(reader),
     key: BOUND.read(reader),
-    before: readMostlyEmpty(BOUND, reader),
+    before: BOUND.read(reader),
     value: VALUE.read(reader),
     encoding: ENCODING.read(reader),
     expiresAtMs: reader.varint(),
     ttlMs: reader.varint(),
     lease: reader.varint(),
-    sumMin: readMostlyEmpty(VALUE, reader),
-    sumMax: readMostlyEmpty(VALUE, reader),
+    sumMin: VALUE.read(reader),
+    sumMax: VALUE.read(reader),
     sumClamp: bool.read(reader),
   }),
 );
-
-/** A view of no bytes costs as much as any other. */
-function readMostlyEmpty(schema: Schema<Uint8Array>, reader: ByteReader): Uint8Array {
-  if (reader.u8() === 0) return NO_BYTES;
-  reader.rewind(reader.offset - 1);
-  return schema.read(reader);
-}
 
 /** The one write: if all checks hold, all mutations are done; else none. */
 export type Atomic = {

@@ -68,8 +68,6 @@ export class AtomicPlan {
   readonly #steps: Step[] = [];
   /** The last step for each key. Only needed if there are several steps. */
   readonly #stepOf: KeyMap<number> | undefined;
-  /** For each step, whether a later one has the same key. */
-  readonly #isReplaced: boolean[] = [];
   /** The deleted ranges, each with the number of its step. */
   readonly #deleted: { readonly part: Part; readonly at: number }[] = [];
   #deletedPairs = 0;
@@ -98,11 +96,7 @@ export class AtomicPlan {
     const wanted = this.#stepFor(mutation);
     if (typeof wanted === "string") return wanted;
     const step: Step = this.#isPast(wanted) ? { kind: "delete", key: wanted.key } : wanted;
-    const replaced = step.kind === "deletePart"
-      ? undefined
-      : this.#stepOf?.swap(step.key, this.#steps.length);
-    if (replaced !== undefined) this.#isReplaced[replaced] = true;
-    this.#isReplaced.push(false);
+    if (step.kind !== "deletePart") this.#stepOf?.set(step.key, this.#steps.length);
     this.#steps.push(step);
   }
 
@@ -147,7 +141,8 @@ export class AtomicPlan {
   }
 
   #isUndone(key: Uint8Array, at: number): boolean {
-    return this.#isReplaced[at] === true || this.#isDeletedAfter(key, at);
+    const last = this.#stepOf?.get(key) ?? at;
+    return last > at || this.#isDeletedAfter(key, at);
   }
 
   #isDeletedAfter(key: Uint8Array, at: number): boolean {

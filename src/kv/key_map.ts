@@ -20,12 +20,9 @@ export class KeyMap<Value> {
     return this.#slots.get(this.#slotOf(key))?.value;
   }
 
-  /** Sets a value, and returns the one before. The key is not copied. */
-  swap(key: Uint8Array, value: Value): Value | undefined {
-    const slot = this.#slotOf(key);
-    const before = this.#slots.get(slot);
-    this.#slots.set(slot, { key, value });
-    return before?.value;
+  /** The key is not copied. */
+  set(key: Uint8Array, value: Value): void {
+    this.#slots.set(this.#slotOf(key), { key, value });
   }
 
   #slotOf(key: Uint8Array): number {

@@ -148,8 +148,8 @@ export class KeyOrder {
     const number = this.#leafOf(bytes, start, length);
     const leaf = this.#leaves[number];
     if (leaf === undefined) return;
-    const place = leaf.records.indexOf(record); // cheaper than to fetch nine keys from all over the memory
-    if (place < 0 || place >= leaf.count) throw new RangeError(`record ${record} is not where its key is`);
+    const place = this.#placeIn(leaf, bytes, start, length);
+    if (leaf.records[place] !== record) throw new RangeError(`record ${record} is not where its key is`);
     this.#own(leaf).copyWithin(place, place + 1, leaf.count);
     leaf.count--;
     if (leaf.count === 0) this.#leaves.splice(number, 1);

@@ -8,10 +8,12 @@ import {
   ByteArena,
   ByteWriter,
   MAX_VALUE_BYTES,
+  PAIR,
   type Range,
   type Read,
   READ_ANSWER,
   SPACE_REPORT,
+  STORED_PAIR,
 } from "../../packraft/mod.ts";
 import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../machine/mod.ts";
 import type { Moment } from "./leases.ts";
@@ -26,7 +28,7 @@ const ANSWER_BYTES = 64 * 1024;
 /** Ranges with fewer pairs are read at once, if they fit into one answer. */
 const READ_AT_ONCE = 1_024;
 /** What an answer says of a pair besides its key and value takes at least so much. */
-const LEAST_STAMP_BYTES = 5;
+const LEAST_STAMP_BYTES = STORED_PAIR.minBytes - PAIR.minBytes;
 /** The buffer for the pairs of an answer begins with this size. */
 const FIRST_PAIRS_BYTES = 1_024;
 

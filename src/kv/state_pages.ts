@@ -50,7 +50,7 @@ export function* pagesOf({ spaces, leases, now }: KeyValueState): Generator<Uint
   });
   try {
     const all = leases.all();
-    const dueMs = all.map((lease) => lease.dueMs); // nothing else of a lease can change
+    const dueMs = all.map((lease) => lease.dueMs); // the other two fields cannot change meanwhile
     yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length]);
     yield* itemPages(all.entries(), (writer, [place, { id, ttlMs }]) => {
       writer.varint(id);

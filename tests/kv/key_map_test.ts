@@ -16,6 +16,12 @@ function collidingKeys(): [Uint8Array, Uint8Array] {
 Deno.test("KeyMap keeps two keys with one hash apart: else nodes with different seeds would diverge", () => {
   const [a, b] = collidingKeys();
   const map = new KeyMap<number>(0);
-  assertEquals([map.swap(a, 1), map.get(b), map.swap(b, 2)], [undefined, undefined, undefined]);
-  assertEquals([map.swap(b.slice(), 3), map.get(a), map.get(b)], [2, 1, 3]);
+  const both = () => [map.get(a), map.get(b)];
+  assertEquals(both(), [undefined, undefined]);
+  map.set(a, 1);
+  assertEquals(both(), [1, undefined]);
+  map.set(b, 2);
+  assertEquals(both(), [1, 2]);
+  map.set(b.slice(), 3);
+  assertEquals(both(), [1, 3]);
 });
