@@ -106,9 +106,9 @@ export class Connection implements StreamEvents {
   #isProbing = false;
   #isClosed = false;
   #heardMs: number;
-  /** When the last page of a read came, and the first request that got one since the limits were checked. */
-  #pagedMs = 0;
-  #firstPaged = Infinity;
+  /** When the last answer or page came, and the first request that got one since the limits were checked. */
+  #answeredMs = 0;
+  #firstAnswered = Infinity;
   #cancelSweep: (() => void) | undefined;
   /** When the time limits are checked next. */
   #sweepMs = Infinity;
@@ -147,7 +147,7 @@ export class Connection implements StreamEvents {
 
   /**
    * Sends a request and waits for its answer, for at most `limitMs` from `nowMs` on; this includes the time to connect.
-   * While it waits in line behind earlier reads, it may take up to `leftMs`. Calls `settle` once, with the outcome.
+   * While it waits in line behind earlier ones, it may take up to `leftMs`. Calls `settle` once, with the outcome.
    * Throws a `PackraftError` if the request cannot be encoded. Returns the transaction id.
    */
   ask(
@@ -271,9 +271,9 @@ export class Connection implements StreamEvents {
     }
     if (transactionId === HELLO_ID) return this.#greeting.handleAnswer(response);
     const number = numberOfId(transactionId);
-    if (response.type === "QueryResponse" || response.type === "DataResponse") {
-      this.#pagedMs = this.#heardMs;
-      if (number < this.#firstPaged) this.#firstPaged = number;
+    if (response.type !== "SubscribeResponse") {
+      this.#answeredMs = this.#heardMs;
+      if (number < this.#firstAnswered) this.#firstAnswered = number;
     }
     const waiting = this.#waiting.get(number);
     if (waiting?.transactionId !== transactionId) return; // it came too late
@@ -390,15 +390,15 @@ export class Connection implements StreamEvents {
   }
 
   /**
-   * A request is not late while the answers to earlier reads are still coming. If it were sent again, the node would
+   * A request is not late while the answers to earlier ones are still coming. If it were sent again, the node would
    * answer it twice, the line would grow, and soon no request would get its answer in time.
    */
   #spareThoseInLine(): void {
-    if (this.#firstPaged === Infinity) return;
+    if (this.#firstAnswered === Infinity) return;
     for (const waiting of this.#waiting.all()) {
-      if (waiting.number > this.#firstPaged) extend(waiting, this.#pagedMs + waiting.limitMs);
+      if (waiting.number > this.#firstAnswered) extend(waiting, this.#answeredMs + waiting.limitMs);
     }
-    this.#firstPaged = Infinity;
+    this.#firstAnswered = Infinity;
   }
 
   #fail(reason: string, cause?: Cause): void {

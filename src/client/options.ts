@@ -38,7 +38,7 @@ export interface DraftyClientOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * How long one attempt may take before the client asks another node, in ms. By default 1,000. The time that it waits
-   * behind the answers to earlier reads does not count.
+   * behind the answers to earlier requests does not count.
    */
   readonly attemptTimeoutMs?: number | undefined;
   /**

@@ -210,6 +210,21 @@ Deno.test("a question that waits behind the answers to earlier ones is not asked
   assertEquals(askedCount, 10);
 });
 
+Deno.test("a write or a get that waits behind the answers to earlier ones is not sent again", async () => {
+  const network = new SlowNetwork();
+  let askedCount = 0;
+  network.respond = ({ type }) =>
+    type === "GetRequest" ? NOT_FOUND : { type: "DeleteResponse", found: true, index: 1 };
+  network.answerMs = () => ++askedCount * 400 - network.nowMs;
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  const endings = Array.from(
+    { length: 10 },
+    (_, i) => network.endingOf(i < 5 ? client.delete("a") : client.get("a")),
+  );
+  await network.pass(4_100);
+  assertEquals([endings.map(({ how }) => how), askedCount], [Array(10).fill("answered"), 10]);
+});
+
 Deno.test("a question that waits in line still ends when its own time is up", async () => {
   const { endings } = await askInLine(2_200);
   assertEquals(endings.map(({ how }) => how), [
