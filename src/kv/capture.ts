@@ -63,8 +63,20 @@ export function takeOver(before: Capture, capture: Capture): void {
   capture.kept = displaced;
 }
 
-/** About how much memory captures hold beyond one copy of their store, whose order has changed so often by now. */
-export function surplusBytesOf(captures: readonly Capture[], orderChanges: number): number {
+export interface CapturedBytes {
+  /** About how much memory the captures of a store hold. */
+  readonly heldBytes: number;
+  /** The most that one of them can come to hold. */
+  readonly copyBytes: number;
+}
+
+/** About how much memory a capture of these pairs holds after all have been replaced. */
+export function copyBytesOf(pairCount: number, contentBytes: number): number {
+  return contentBytes + pairCount * (PAIR_OVERHEAD_BYTES + ORDER_BYTES_PER_KEY);
+}
+
+/** @param orderChanges how often the order of their store has changed by now */
+export function capturedBytesOf(captures: readonly Capture[], orderChanges: number): CapturedBytes {
   let heldBytes = 0;
   let copyBytes = 0;
   for (const [place, capture] of captures.entries()) {
@@ -73,7 +85,7 @@ export function surplusBytesOf(captures: readonly Capture[], orderChanges: numbe
     const changes = (captures[place + 1]?.orderChanges ?? orderChanges) - capture.orderChanges;
     heldBytes += keptBytes + removedBytes + (kept.size + removed.size) * PAIR_OVERHEAD_BYTES;
     heldBytes += Math.min(orderBytes, changes * ORDER_PIECE_BYTES);
-    copyBytes = Math.max(copyBytes, contentBytes + pairCount * PAIR_OVERHEAD_BYTES + orderBytes);
+    copyBytes = Math.max(copyBytes, copyBytesOf(pairCount, contentBytes));
   }
-  return Math.max(0, heldBytes - copyBytes);
+  return { heldBytes, copyBytes };
 }

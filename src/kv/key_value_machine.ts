@@ -41,8 +41,9 @@ import { CHANGE_LOG_BYTES } from "./change_log.ts";
 import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
 import { levelOfCommand } from "./command_levels.ts";
 import { endAfter, Lease, type Moment } from "./leases.ts";
+import { OldData } from "./old_data.ts";
 import { ELAPSED, LEASE, WALL_CLOCK } from "./pair_ends.ts";
-import { partsOfPair } from "./pair_store.ts";
+import { type PairStore, partsOfPair } from "./pair_store.ts";
 import { withPauses } from "./present_pairs.ts";
 import { answersToRead, answersToSpaces } from "./reads.ts";
 import { DONE, NOT_UNDERSTOOD, refused, resultOf } from "./results.ts";
@@ -57,6 +58,7 @@ export const DELETED = Uint8Array.of(1);
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
   readonly #watches: Watches;
+  readonly #oldData = new OldData<PairStore>();
   #state: KeyValueState;
   /** Memory for values that are read. */
   readonly #copies = new ByteArena();
@@ -68,7 +70,7 @@ export class KeyValueMachine implements StateMachine {
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
     this.#watches = new Watches(changeLogBytes, hashSeed);
-    this.#state = new KeyValueState(hashSeed, this.#watches);
+    this.#state = new KeyValueState(hashSeed, this.#watches, this.#oldData);
   }
 
   /** The size of all keys and values in bytes. */
@@ -232,10 +234,14 @@ export class KeyValueMachine implements StateMachine {
 
   /** The same as {@linkcode KeyValueMachine.pairs}, each as a PAIR of packraft, and with pauses. */
   *packedPairs(): Generator<Uint8Array> {
-    const { now, spaces } = this.#state;
-    for (const pair of withPauses(spaces.native.pairs.capture(), now)) {
+    for (const pair of this.#captureNative()) {
       yield pair === undefined ? PAUSE : this.#copies.copy(pair.bytes);
     }
+  }
+
+  /** No part of the generator, whose variables would keep the other spaces after a snapshot has replaced them. */
+  #captureNative(): ReturnType<typeof withPauses> {
+    return withPauses(this.#state.spaces.native.pairs.capture(), this.#state.now);
   }
 
   /** A copy of the value. Later writes do not change it. */
@@ -276,7 +282,8 @@ export class KeyValueMachine implements StateMachine {
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
     this.#watches.restart(lastApplied);
-    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches);
+    this.#state.spaces.discardAll();
+    this.#state = new KeyValueState(this.#state.hashSeed, this.#watches, this.#oldData);
     loadPages(pages, this.#state);
   }
 }

@@ -13,11 +13,12 @@
  *
  * @module
  */
-import { type Capture, handOver, keep, surplusBytesOf, takeOver } from "./capture.ts";
+import { type Capture, type CapturedBytes, capturedBytesOf, handOver, keep, takeOver } from "./capture.ts";
 import { DELETED, EXPIRED, SET } from "./change_log.ts";
 import { KeyIndex } from "./key_index.ts";
 import { KeyOrder, runsIn } from "./key_order.ts";
 import type { Moment } from "./leases.ts";
+import { OldData } from "./old_data.ts";
 import { type EndSpec, PairEnd, PairEnds } from "./pair_ends.ts";
 import { keyLengthAt, PairRecords, type PairStamp, stampedDigest, startOfKey } from "./pair_records.ts";
 import type { SpaceChanges } from "./watches.ts";
@@ -51,7 +52,8 @@ export class PairStore {
   readonly #captures: Capture[] = [];
   /** The captures that have ended and have not freed everything yet. */
   readonly #ended: Capture[] = [];
-  readonly #untidy: Set<PairStore>;
+  readonly #oldData: OldData<PairStore>;
+  #isDiscarded = false;
   #orderChanges = 0;
   #epoch = 0;
   #size = 0;
@@ -63,10 +65,10 @@ export class PairStore {
   /**
    * @param hashSeed a number that clients do not know
    * @param changes hears of all changes
-   * @param untidy the stores that have something left to free. They share it, because some may get no more writes
+   * @param oldData shared by all stores of a machine
    */
-  constructor(hashSeed = 0, changes?: SpaceChanges, untidy: Set<PairStore> = new Set()) {
-    this.#untidy = untidy;
+  constructor(hashSeed = 0, changes?: SpaceChanges, oldData: OldData<PairStore> = new OldData()) {
+    this.#oldData = oldData;
     this.#index = new KeyIndex(this.#records, hashSeed);
     this.#changes = changes;
     this.#ends = new PairEnds(this.#records, changes?.name ?? "");
@@ -86,14 +88,21 @@ export class PairStore {
     return this.#contentBytes;
   }
 
-  /** The memory that the store holds, without that of captures. */
+  /** The memory that the store holds, without the objects of captures. */
   get heldBytes(): number {
     return this.#records.heldBytes + this.#index.heldBytes + this.#order.heldBytes;
   }
 
-  /** About how much memory captures hold beyond one copy of the store. */
-  get surplusBytes(): number {
-    return surplusBytesOf(this.#captures, this.#orderChanges);
+  get capturedBytes(): CapturedBytes {
+    const { heldBytes, copyBytes } = capturedBytesOf(this.#captures, this.#orderChanges);
+    if (!this.#isDiscarded) return { heldBytes, copyBytes };
+    return { heldBytes: Math.max(heldBytes, this.heldBytes), copyBytes: Math.max(copyBytes, this.heldBytes) };
+  }
+
+  /** The store is no part of the state any more. All its memory now counts for its captures, and goes with them. */
+  discard(): void {
+    this.#isDiscarded = true;
+    this.#oldData.untidy.delete(this);
   }
 
   get captureCount(): number {
@@ -148,7 +157,7 @@ export class PairStore {
 
   /** Sets a pair, given as a PAIR of packraft. `bytesDigest` is the digest of its bytes. */
   put(pair: Uint8Array, bytesDigest: number, version: number, encoding = 0, end?: EndSpec): void {
-    if (this.#untidy.size > 0) this.#tidy();
+    if (this.#oldData.untidy.size > 0) this.#tidy();
     const keyLength = keyLengthAt(pair, 0);
     const keyStart = startOfKey(keyLength);
     const hash = this.#index.hashOf(pair, keyStart, keyLength);
@@ -183,7 +192,7 @@ export class PairStore {
 
   /** Removes a key. Returns whether it existed; a pair that had ended did not. */
   delete(key: Uint8Array, now: Moment): boolean {
-    if (this.#untidy.size > 0) this.#tidy();
+    if (this.#oldData.untidy.size > 0) this.#tidy();
     const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
     return record >= 0 && this.#remove(record, now);
   }
@@ -298,6 +307,7 @@ export class PairStore {
       orderChanges: this.#orderChanges,
     };
     this.#captures.push(capture);
+    this.#oldData.captured.add(this);
     const walk = this.#walk(capture);
     walk.next(); // to where it ends the capture, should it be given up before its first pair
     ABANDONED.register(walk, endOf(this, capture), capture);
@@ -353,6 +363,7 @@ export class PairStore {
     if (place < 0) return;
     ABANDONED.unregister(capture);
     this.#captures.splice(place, 1);
+    if (this.#captures.length === 0) this.#oldData.captured.delete(this);
     const before = this.#captures[place - 1];
     if (before !== undefined) {
       if (before.kept.size < capture.kept.size) takeOver(before, capture);
@@ -363,15 +374,15 @@ export class PairStore {
         capture.removed.delete(record);
       }
     }
-    if (capture.kept.size + capture.removed.size === 0) return;
+    if (this.#isDiscarded || capture.kept.size + capture.removed.size === 0) return;
     this.#ended.push(capture);
-    this.#untidy.add(this);
+    this.#oldData.untidy.add(this);
   }
 
   #tidy(): void {
-    const [store = this] = this.#untidy;
+    const [store = this] = this.#oldData.untidy;
     store.#releaseSome();
-    if (store.#ended.length === 0) this.#untidy.delete(store);
+    if (store.#ended.length === 0) this.#oldData.untidy.delete(store);
   }
 
   #releaseSome(): void {

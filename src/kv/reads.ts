@@ -139,13 +139,10 @@ function wholeAnswer(
 
 /** The space is looked up only when the first answer is taken, because it may have been dropped by then. */
 function* readLater(read: Read, stateNow: () => KeyValueState): Generator<Uint8Array> {
-  const state = stateNow();
-  const { space, ranges } = read;
-  const pairs = state.spaces.get(space)?.pairs;
-  if (pairs === undefined) return yield* answersOfNone(ranges);
-  const answers = readAtOnce(read, state, ANSWER_BYTES);
-  if (answers !== undefined) return yield* answers;
-  const { now } = state;
+  const source = sourceOf(read, stateNow);
+  if (Array.isArray(source)) return yield* source;
+  const { pairs, now } = source;
+  const { ranges } = read;
   const walks = ranges.map((range) => {
     const count = range.select === "count" ? quickCount(pairs, partOf(range), now) : undefined;
     return count ?? pairs.capture(partOf(range));
@@ -163,6 +160,20 @@ function* readLater(read: Read, stateNow: () => KeyValueState): Generator<Uint8A
   } finally {
     for (const walk of walks) if (typeof walk !== "number") walk.return(undefined);
   }
+}
+
+/**
+ * The answers if they are short, else what they are read from. This is no part of the generator: its variables would
+ * keep all spaces for a slow reader, after a snapshot has replaced them.
+ */
+function sourceOf(
+  read: Read,
+  stateNow: () => KeyValueState,
+): Uint8Array[] | { pairs: PairStore; now: Moment } {
+  const state = stateNow();
+  const pairs = state.spaces.get(read.space)?.pairs;
+  if (pairs === undefined) return answersOfNone(read.ranges);
+  return readAtOnce(read, state, ANSWER_BYTES) ?? { pairs, now: state.now };
 }
 
 function partOf({ from, before, reverse }: Range): Part {

@@ -6,9 +6,14 @@
  */
 import { MAX_SPACES } from "../../packraft/mod.ts";
 import { digestOf } from "../machine/digests.ts";
+import { copyBytesOf } from "./capture.ts";
 import type { Lease } from "./leases.ts";
+import type { OldData } from "./old_data.ts";
 import { PairStore } from "./pair_store.ts";
 import type { Watches } from "./watches.ts";
+
+/** The tables of a store never shrink, so an empty one goes. A small one stays: else each lock would make a new one. */
+const MAX_EMPTY_BYTES = 64 * 1024;
 
 export interface Space {
   readonly name: string;
@@ -39,7 +44,7 @@ export class Spaces {
   readonly #named = new Map<string, NamedSpace>();
   /** All spaces by name; undefined if one has come or gone since. */
   #sorted: Space[] | undefined;
-  readonly #untidy = new Set<PairStore>();
+  readonly #oldData: OldData<PairStore>;
   #digest = 0;
   #contentBytes = 0;
   #size = 0;
@@ -50,10 +55,11 @@ export class Spaces {
    * @param hashSeed a number that clients do not know
    * @param watches hears of all changes
    */
-  constructor(hashSeed: number, watches: Watches) {
+  constructor(hashSeed: number, watches: Watches, oldData: OldData<PairStore>) {
+    this.#oldData = oldData;
     this.#hashSeed = hashSeed;
     this.#watches = watches;
-    this.native = { name: "", pairs: new PairStore(hashSeed, watches.changesOf(""), this.#untidy) };
+    this.native = { name: "", pairs: new PairStore(hashSeed, watches.changesOf(""), this.#oldData) };
   }
 
   get digest(): number {
@@ -65,10 +71,7 @@ export class Spaces {
   }
 
   get surplusBytes(): number {
-    return this.#named.values().reduce(
-      (sum, { pairs }) => sum + pairs.surplusBytes,
-      this.native.pairs.surplusBytes,
-    );
+    return this.#oldData.surplusBytes(copyBytesOf(this.size, this.contentBytes));
   }
 
   get size(): number {
@@ -104,12 +107,12 @@ export class Spaces {
     const known = this.get(name);
     if (known !== undefined) return known;
     if (this.#named.size >= MAX_SPACES) {
-      for (const { name, pairs } of this.#named.values()) if (pairs.size === 0) this.#named.delete(name);
+      for (const space of this.#named.values()) if (space.pairs.size === 0) this.#discard(space);
       if (this.#named.size >= MAX_SPACES) return undefined;
     }
     const space = {
       name,
-      pairs: new PairStore(this.#hashSeed, this.#watches.changesOf(name), this.#untidy),
+      pairs: new PairStore(this.#hashSeed, this.#watches.changesOf(name), this.#oldData),
       factor: digestOf(encoder.encode(name)) | 1,
       digest: 0,
       contentBytes: 0,
@@ -127,13 +130,23 @@ export class Spaces {
     if (space === undefined) return 0;
     if (space.pairs.size > 0) this.#watches.changesOf(name).drop(index);
     space.pairs.ends.leaveLeases();
-    this.#named.delete(name);
-    this.#sorted = undefined;
+    this.#discard(space);
     this.#digest = (this.#digest - space.digest) | 0;
     this.#contentBytes -= space.contentBytes;
     this.#size -= space.size;
     this.#due = undefined;
     return space.pairs.size;
+  }
+
+  /** A snapshot takes the place of all spaces. */
+  discardAll(): void {
+    for (const { pairs } of [this.native, ...this.#named.values()]) pairs.discard();
+  }
+
+  #discard({ name, pairs }: Space): void {
+    pairs.discard();
+    this.#named.delete(name);
+    this.#sorted = undefined;
   }
 
   /** Call this after each write to a space. */
@@ -146,6 +159,7 @@ export class Spaces {
     this.#contentBytes += contentBytes - space.contentBytes;
     this.#size += size - space.size;
     Object.assign(space, { digest, contentBytes, size });
+    if (size === 0 && space.pairs.heldBytes > MAX_EMPTY_BYTES) this.#discard(space);
     const { dueTimeMs, dueElapsedMs } = space.pairs.ends;
     if (dueTimeMs === space.dueTimeMs && dueElapsedMs === space.dueElapsedMs) return;
     Object.assign(space, { dueTimeMs, dueElapsedMs });

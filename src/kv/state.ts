@@ -7,6 +7,7 @@
 import type { EntryPlace, LoggedTime } from "../machine/mod.ts";
 import { mixed, scrambled } from "../machine/digests.ts";
 import { Leases, type Moment } from "./leases.ts";
+import type { OldData } from "./old_data.ts";
 import type { PairEnd, PairEnds } from "./pair_ends.ts";
 import type { PairStore } from "./pair_store.ts";
 import { type Space, Spaces } from "./spaces.ts";
@@ -31,9 +32,9 @@ export class KeyValueState {
    * @param hashSeed a number that clients do not know
    * @param watches hears of all changes
    */
-  constructor(hashSeed: number, watches: Watches) {
+  constructor(hashSeed: number, watches: Watches, oldData: OldData<PairStore>) {
     this.hashSeed = hashSeed;
-    this.spaces = new Spaces(hashSeed, watches);
+    this.spaces = new Spaces(hashSeed, watches, oldData);
   }
 
   /** Whatever ended before this moment is gone, even if its memory has not been freed yet. */

@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { ByteWriter, MAX_VALUE_BYTES, PAIR } from "../../packraft/mod.ts";
 import { digestOf } from "../../src/machine/mod.ts";
+import { OldData } from "../../src/kv/old_data.ts";
 import { PairStore, type SeenPair } from "../../src/kv/pair_store.ts";
 import { bytes } from "./commands.ts";
 
@@ -292,8 +293,9 @@ function putAll(store: PairStore, count: number, valueBytes: number): void {
 }
 
 Deno.test("what captures keep beyond one copy is counted while they need it, also if the pairs are deleted", () => {
-  const store = new PairStore();
-  const surplusPairs = () => Math.round(store.surplusBytes / 100_000);
+  const oldData = new OldData<PairStore>();
+  const store = new PairStore(0, undefined, oldData);
+  const surplusPairs = () => Math.round(oldData.surplusBytes() / 100_000);
   putAll(store, 4, 100_000);
   const oldest = store.capture();
   putAll(store, 4, 100_000);
@@ -319,22 +321,23 @@ Deno.test("captures count for the objects of tiny pairs, and for their copies of
   for (
     const [count, change] of [[3, (store: PairStore) => putAll(store, 1_000, 0)], [50, comeAndGo]] as const
   ) {
-    const store = new PairStore();
+    const oldData = new OldData<PairStore>();
+    const store = new PairStore(0, undefined, oldData);
     putAll(store, 1_000, 0);
     const captures = [];
     while (captures.push(store.capture()) <= count) change(store);
-    assert(store.surplusBytes > 200_000, `${store.surplusBytes} B for ${count} captures`);
+    assert(oldData.surplusBytes() > 200_000, `${oldData.surplusBytes()} B for ${count} captures`);
   }
 });
 
 Deno.test("what a capture has left in one store is freed by writes to another", () => {
-  const untidy = new Set<PairStore>();
-  const [left, busy] = [new PairStore(0, undefined, untidy), new PairStore(0, undefined, untidy)];
+  const oldData = new OldData<PairStore>();
+  const [left, busy] = [new PairStore(0, undefined, oldData), new PairStore(0, undefined, oldData)];
   putAll(left, 40, 100_000);
   const { heldBytes } = left;
   const capture = left.capture();
   putAll(left, 40, 100_000);
   capture.return(undefined);
   putAll(busy, 3, 1);
-  assertEquals([left.heldBytes, untidy.size], [heldBytes, 0]);
+  assertEquals([left.heldBytes, oldData.untidy.size], [heldBytes, 0]);
 });

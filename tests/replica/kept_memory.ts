@@ -1,5 +1,6 @@
 /**
- * Prints as JSON how many bytes a node keeps for each slow reader of some kinds, and for each remembered result:
+ * Prints as JSON how many bytes a node keeps for each slow reader of some kinds, each remembered result and each
+ * emptied database:
  *
  *     deno run --v8-flags=--expose-gc tests/replica/kept_memory.ts
  *
@@ -31,11 +32,14 @@ function bytesOfEach(count: number, make: (at: number) => unknown): number {
   return Math.round((usedBytes() - before) / things.length);
 }
 
+function apply(machine: KeyValueMachine, command: Uint8Array, index = 1): void {
+  machine.apply(command, { index, timeMs: 0, elapsedMs: 0, digest: digestOf(command) });
+}
+
 function storeWith(count: number, valueBytes: number): KeyValueMachine {
   const machine = new KeyValueMachine();
   for (let index = 1; index <= count; index++) {
-    const command = atomic([mutation("set", `k${index}`, new Uint8Array(valueBytes))]);
-    machine.apply(command, { index, timeMs: 0, elapsedMs: 0, digest: digestOf(command) });
+    apply(machine, atomic([mutation("set", `k${index}`, new Uint8Array(valueBytes))]), index);
   }
   return machine;
 }
@@ -56,6 +60,30 @@ KEY.write(key, bytes("k1"));
 const allOf = (machine: KeyValueMachine) =>
   new KeyValueRequests(machine).answerTo({ type: "DataRequest", mode: "stale" }, seen);
 
+/** A reader of 1 MB in the native space, after a snapshot has replaced that and 10 MB in another. */
+function afterRestore(answer: (machine: KeyValueMachine) => Iterable<unknown>): number {
+  return bytesOfEach(3, () => {
+    const machine = storeWith(10, 100_000);
+    for (const key of "0123456789") {
+      apply(machine, atomic([mutation("set", key, new Uint8Array(1e6))], { space: "other" }));
+    }
+    const pages = answer(machine)[Symbol.iterator]();
+    pages.next();
+    machine.restore(new KeyValueMachine().capture());
+    return pages;
+  });
+}
+
+const withShortChangeLog = new KeyValueMachine(0, 1_000);
+function fillAndEmpty(at: number): void {
+  for (const kind of ["set", "delete"] as const) {
+    for (const prefix of "0123456789") {
+      const mutations = Array.from({ length: 1_000 }, (_, i) => mutation(kind, `${prefix}${i}`));
+      apply(withShortChangeLog, atomic(mutations, { space: `d${at}` }));
+    }
+  }
+}
+
 const sessions = new Sessions();
 const remember = (at: number) => {
   const write = { clientId: clientId(at % 100), sequence: at + 1, answeredUpTo: 0, digest: at };
@@ -72,4 +100,6 @@ console.log(JSON.stringify({
   },
   waitingReader: bytesOfEach(10_000, () => answersTo(list, long, seen)),
   result: bytesOfEach(100_000, remember),
+  restoredReader: Math.max(afterRestore(allOf), afterRestore((machine) => answersTo(list, machine, seen))),
+  emptiedDatabase: bytesOfEach(10, fillAndEmpty),
 }));

@@ -9,11 +9,15 @@ testOnProcesses(
       args: ["run", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("./kept_memory.ts")],
     }).output();
     assert(success, new TextDecoder().decode(stderr));
-    const { readers, waitingReader, result } = JSON.parse(new TextDecoder().decode(stdout));
+    const { readers, waitingReader, result, restoredReader, emptiedDatabase } = JSON.parse(
+      new TextDecoder().decode(stdout),
+    );
 
     // A page has 256 KiB or more.
     assertEquals(Object.entries<number>(readers).filter(([, bytes]) => bytes > 32 * 1024), []);
     assert(waitingReader < 2_048, `a long answer that has not begun takes ${waitingReader} B`);
     assert(result <= 128 + 8, `a result of 8 B takes ${result} B`);
+    assert(restoredReader < 3e6, `a reader of 1 MB keeps ${restoredReader} B of a replaced state`);
+    assert(emptiedDatabase < 200_000, `a database that had 10,000 keys keeps ${emptiedDatabase} B`);
   },
 );
