@@ -26,7 +26,7 @@ export function standstillsIn(lines: readonly string[], fromMs: number, upToMs: 
   });
 }
 
-if (import.meta.main) {
+export async function runWatched(): Promise<never> {
   // Its first number is the processor time of this thread in ns. `process.threadCpuUsage()` counts in steps of 10 ms.
   const file = Deno.openSync("/proc/thread-self/schedstat");
   const [bytes, decoder] = [new Uint8Array(32), new TextDecoder()];
@@ -47,3 +47,5 @@ if (import.meta.main) {
   }, 1);
   Deno.exit(await main(Deno.args, processIo()));
 }
+
+if (import.meta.main) await runWatched();

@@ -25,7 +25,19 @@ import type { NodeId, VoteRefusal } from "./types.ts";
 export function maybeStartElection(state: ServerState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
   if (!mayStand(state)) return giveUpLeader(state);
+  if (hasBacklog(state)) return letOthersStand(state);
   standForElection(state, "election timeout");
+}
+
+/** Whether a whole election timeout was not enough to apply what its leader has committed. */
+function hasBacklog({ role, handedToApply, commitIndex }: ServerState): boolean {
+  return role.name === "follower" && role.leader !== 0 && handedToApply < commitIndex;
+}
+
+/** A leader answers nobody before it has applied all. This server waits only once: it may be the only one that can win. */
+function letOthersStand(state: ServerState): void {
+  becomeFollower(state, state.currentTerm, 0, "has not heard from its leader, and has much to apply");
+  state.resetElectionTimer();
 }
 
 /** Only for servers that {@linkcode mayStand}. */

@@ -37,6 +37,7 @@
  */
 export * from "./types.ts";
 export { memberOf, withAddresses } from "./configurations.ts";
+export { ENTRY_OVERHEAD_BYTES } from "./entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
 export { hasOtherLevels } from "./feature_levels.ts";
 export type { RaftOptions } from "./options.ts";

@@ -66,6 +66,12 @@ export class Outbox {
     return this.#recordedCommit;
   }
 
+  /** Whether more than acknowledgements of entries wait for the disk: a term, a vote, a snapshot. */
+  get isWriteUrgent(): boolean {
+    return this.#hardStateSequence > this.#durable ||
+      this.#promised.some(({ outgoing }) => outgoing.message.type !== "AppendEntriesResponse");
+  }
+
   /** A message that promises nothing: it may leave before anything is durable. */
   send(outgoing: Outgoing): void {
     this.#messages.push(outgoing);

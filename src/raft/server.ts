@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { ageMsOf, isOutOfTouch, maybeFreshen, readOwnClock } from "./ages.ts";
+import { maybeFreshen, readOwnClock } from "./ages.ts";
 import {
   handlePreVoteRequest,
   handlePreVoteResponse,
@@ -76,7 +76,7 @@ import {
 } from "./transfer.ts";
 import type { RaftOptions } from "./options.ts";
 import { becomeFollower } from "./transitions.ts";
-import type { RaftView } from "./view.ts";
+import { type RaftView, viewOf } from "./view.ts";
 import type {
   Configuration,
   Input,
@@ -239,6 +239,12 @@ export class RaftServer {
     return role.name === "rejoining" ? 0 : Math.min(commitIndex, log.durableIndex);
   }
 
+  /** Whether this follower has durable entries to apply, and would delay only acknowledgements by writing after that. */
+  get mayWriteLater(): boolean {
+    const { role, handedToApply, outbox } = this.#state;
+    return role.name === "follower" && handedToApply < this.durableCommitIndex && !outbox.isWriteUrgent;
+  }
+
   /**
    * Where the others are to look for this server, and the index of the configuration that has it there; undefined if
    * none names it. `isHeardAt` says whether the server hears what is sent to an address. If the server listens at the
@@ -269,33 +275,7 @@ export class RaftServer {
 
   /** A look at the server as it is now. `log` and `progress` are live: look, do not keep. */
   view(): RaftView {
-    return this.#view ??= this.#look();
-  }
-
-  #look(): RaftView {
-    const state = this.#state;
-    const { role } = state;
-    return {
-      id: state.id,
-      role: role.name,
-      currentTerm: state.currentTerm,
-      votedFor: state.votedFor,
-      leader: role.name === "leader" ? state.id : role.name === "follower" ? role.leader : 0,
-      lastLogIndex: state.log.lastIndex,
-      commitIndex: state.commitIndex,
-      lastApplied: state.lastApplied,
-      snapshot: state.snapshot,
-      life: state.life,
-      log: state.log,
-      configuration: state.configuration,
-      committedConfiguration: state.committedConfiguration,
-      progress: role.name === "leader" ? role.progress : undefined,
-      part: role,
-      ageMs: ageMsOf(state),
-      isOutOfTouch: isOutOfTouch(state),
-      electionTimeoutMs: state.options.electionTimeoutMs.max,
-      nowMs: state.nowMs,
-    };
+    return this.#view ??= viewOf(this.#state);
   }
 
   /** How many feature levels a leader can count on at a member; undefined if it has yet to answer. */

@@ -3,9 +3,11 @@
  *
  * @module
  */
+import { ageMsOf, isOutOfTouch } from "./ages.ts";
 import type { RaftLog } from "./log.ts";
 import type { Progress } from "./progress.ts";
 import type { Role } from "./role.ts";
+import type { ServerState } from "./state.ts";
 import type { Configuration, LogPosition, NodeId, RoleName } from "./types.ts";
 
 /** What can be seen of a server from outside. */
@@ -42,4 +44,29 @@ export interface RaftView {
   readonly electionTimeoutMs: number;
   /** The server's own time, for comparison with the times in here. */
   readonly nowMs: number;
+}
+
+export function viewOf(state: ServerState): RaftView {
+  const { role } = state;
+  return {
+    id: state.id,
+    role: role.name,
+    currentTerm: state.currentTerm,
+    votedFor: state.votedFor,
+    leader: role.name === "leader" ? state.id : role.name === "follower" ? role.leader : 0,
+    lastLogIndex: state.log.lastIndex,
+    commitIndex: state.commitIndex,
+    lastApplied: state.lastApplied,
+    snapshot: state.snapshot,
+    life: state.life,
+    log: state.log,
+    configuration: state.configuration,
+    committedConfiguration: state.committedConfiguration,
+    progress: role.name === "leader" ? role.progress : undefined,
+    part: role,
+    ageMs: ageMsOf(state),
+    isOutOfTouch: isOutOfTouch(state),
+    electionTimeoutMs: state.options.electionTimeoutMs.max,
+    nowMs: state.nowMs,
+  };
 }

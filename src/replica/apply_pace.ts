@@ -17,12 +17,6 @@ const MOST_GROWTH = 2;
 const LEAST_MS = 3;
 /** This many entries take some ten milliseconds, where no clock is asked. Then other inputs have their turn. */
 const MAX_APPLIED_PER_FLUSH = 4_096;
-/**
- * Writers wait for a leader that is behind, but nobody waits for one follower. After this much work without catching up,
- * it applies as much as comes, in turns of up to `KEEPING_UP_MS`. Else it would lag ever more behind a slow disk.
- */
-const BEHIND_MS = 250;
-const KEEPING_UP_MS = 30;
 
 export class ApplyPace {
   readonly #maxCount: number;
@@ -32,9 +26,6 @@ export class ApplyPace {
   #goUpTo = 0;
   #flushUpTo = 0;
   #appliedMs = 0;
-  /** For how long it has applied since a flush left nothing, and how far it must come now to keep up. */
-  #behindMs = 0;
-  #dueUpTo = 0;
 
   /** @param maxCount what a quick machine gets */
   constructor(maxCount = MAX_COMMITTED) {
@@ -46,20 +37,17 @@ export class ApplyPace {
     return this.#count;
   }
 
-  beginFlush(lastApplied: number, commitIndex: number, isLeader: boolean): void {
+  beginFlush(lastApplied: number, commitIndex: number): void {
     // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
     const newCount = Math.max(0, commitIndex - this.#flushedCommitIndex);
     this.#goUpTo = lastApplied + this.#count;
     this.#flushUpTo = lastApplied + newCount + MAX_APPLIED_PER_FLUSH;
-    this.#behindMs = lastApplied < this.#flushedCommitIndex ? this.#behindMs + this.#appliedMs : 0;
-    this.#dueUpTo = !isLeader && this.#behindMs > BEHIND_MS ? lastApplied + newCount : 0;
     this.#appliedMs = 0;
   }
 
   /** Whether the present flush applies another batch. */
   mayGoOn(lastApplied: number, isTurnLong: () => boolean): boolean {
     if (lastApplied < this.#goUpTo && this.#appliedMs < LEAST_MS) return true;
-    if (lastApplied < this.#dueUpTo && this.#appliedMs < KEEPING_UP_MS) return true;
     return lastApplied < this.#flushUpTo && !isTurnLong();
   }
 

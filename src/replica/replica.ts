@@ -30,11 +30,12 @@ import {
 import type { EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_pace.ts";
 import type { ReplicaRequest } from "./asked.ts";
+import { Backlog } from "./backlog.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { requireSoundState } from "./fatal_events.ts";
 import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
 import { Requests } from "./requests.ts";
-import { type HostFacts, shuttingDown } from "./responses.ts";
+import { NO_HOST, shuttingDown } from "./responses.ts";
 import { SnapshotReceiving, SnapshotSending } from "./snapshot_transfer.ts";
 import { SnapshotWork } from "./snapshot_work.ts";
 import { Succession, successorIn } from "./succession.ts";
@@ -42,8 +43,6 @@ import type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
 import { TimePassing } from "./time_passing.ts";
 import { wholeMessageOf } from "./unloaded_entries.ts";
 import type { WaitingRequest } from "./waiting_writes.ts";
-
-const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
 
 /**
  * A replica. An `Asker` is whoever has asked for something, in the form that the node knows. The replica hands it back
@@ -62,6 +61,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   readonly #pace: ApplyPace;
   readonly #succession = new Succession();
   readonly #timePassing: TimePassing;
+  #backlog: Backlog | undefined;
   #isStopping = false;
   /** The time that has passed, and the node's clock when it was told last. */
   #nowMs: number;
@@ -211,6 +211,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** A peer's message, and what it says of itself. The node has checked its cluster and its sender. */
   receive(from: NodeId, message: PeerMessage, { life, wallMs, level }: Speaker = {}): void {
     this.#raft.step({ kind: "message", from, life, wallMs, level, message });
+    if (message.type === "AppendEntriesRequest") this.#backlog?.noteLeaderCommit(message.leaderCommit);
   }
 
   /**
@@ -273,9 +274,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex, this.#raft.isLeader);
+    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
     while (this.#perform() && this.#mayGoOn());
     this.#pace.endFlush(this.#raft.commitIndex);
+    if (this.#store.lastApplied < this.#raft.commitIndex) this.#backlog ??= new Backlog();
+    else this.#backlog = undefined;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
@@ -325,7 +328,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     }
     const readies = [first];
     const mayApply = first.committed.length === 0; // else the flush looks at the clock first
-    while (this.#write()) readies.push(this.#begin(mayApply));
+    const writesLater = this.#backlog?.comesFirst && this.#raft.mayWriteLater && !first.chunksToStore[0];
+    while (!writesLater && this.#write()) readies.push(this.#begin(mayApply));
     for (const ready of readies) if (ready !== first || !isLeader) this.#finish(ready);
     if (readies.every(({ chunksToStore }) => chunksToStore.length === 0)) {
       return readies.some(({ committed }) => committed.length > 0);
@@ -345,6 +349,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       if (message !== undefined) this.#output.send(outgoing.to, message);
     }
     if (ready.persist !== undefined) this.#batches.push(ready.persist);
+    this.#backlog?.noteReceived(ready.persist?.entries ?? []);
     return ready;
   }
 
@@ -355,7 +360,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     for (const token of ready.reads) this.#requests.readable(token);
     for (const refused of ready.refused) this.#requests.refused(refused);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
-    this.#sendChunks(ready);
+    this.#sending.send(ready.chunksToSend, this.#raft, this.#output);
     for (const event of ready.events) {
       this.#output.tell(event);
       if (event.kind === "role") this.#requests.noteRole(event);
@@ -367,6 +372,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const sequence = this.#batches.write(this.#nowMs);
     if (sequence === undefined) return false;
     this.#raft.step({ kind: "persisted", sequence });
+    this.#backlog?.noteWritten();
     return true;
   }
 
@@ -384,7 +390,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         stateHashes.push(this.#store.digest);
       });
     }
-    this.#pace.note(executedCount, (this.#output.now?.() ?? 0) - beganMs);
+    const tookMs = (this.#output.now?.() ?? 0) - beganMs;
+    this.#pace.note(executedCount, tookMs);
+    this.#backlog?.noteApplied(committed, tookMs);
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes });
   }
 
@@ -394,15 +402,6 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#output.tell({ kind: "logUnreadable", reason });
     this.#snapshots.need(upTo);
   };
-
-  #sendChunks(ready: Ready): void {
-    for (const chunk of ready.chunksToSend) {
-      const message = this.#sending.messageFor(chunk);
-      if (message !== undefined) this.#output.send(chunk.to, message);
-      else this.#raft.step({ kind: "chunkUnreadable", to: chunk.to });
-    }
-    if (!this.#sending.isIdle) this.#sending.keepFor(this.#raft.view().progress);
-  }
 
   #storeChunk({ from, request }: ChunkToStore): void {
     const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };

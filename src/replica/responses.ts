@@ -66,6 +66,8 @@ export interface HostFacts {
   readonly warnings: readonly string[];
 }
 
+export const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warnings: [] };
+
 export function membersOf(clusterId: string, { leader, committedConfiguration }: RaftView): ClientResponse {
   return { type: "MembersResponse", leader, clusterId, ...committedConfiguration };
 }

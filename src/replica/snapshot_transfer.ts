@@ -6,7 +6,7 @@
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../packraft/mod.ts";
 import { lastAppliedIn } from "../machine/mod.ts";
-import type { ChunkToSend, RaftView } from "../raft/mod.ts";
+import type { ChunkToSend, RaftServer, RaftView } from "../raft/mod.ts";
 import type {
   DurableStorage,
   RestorableState,
@@ -18,6 +18,7 @@ import { BadSnapshotError, StorageFullError } from "../storage/errors.ts";
 import { PAGE_HEADER_BYTES } from "../storage/snapshot_format.ts";
 import { SnapshotDamage } from "../storage/snapshot_reader.ts";
 import type { SnapshotWork } from "./snapshot_work.ts";
+import type { ReplicaOutput } from "./surroundings.ts";
 
 /** This many bytes tell which entry a snapshot ends with. */
 const BEGINNING_BYTES = PAGE_HEADER_BYTES + 16;
@@ -35,6 +36,16 @@ export class SnapshotSending {
     this.#storage = storage;
     this.#chunkBytes = chunkBytes;
     this.#own = own;
+  }
+
+  /** Sends the pieces that the server has asked for, and tells it of those that cannot be read. */
+  send(chunks: readonly ChunkToSend[], raft: RaftServer, output: Pick<ReplicaOutput<never>, "send">): void {
+    for (const chunk of chunks) {
+      const message = this.messageFor(chunk);
+      if (message !== undefined) output.send(chunk.to, message);
+      else raft.step({ kind: "chunkUnreadable", to: chunk.to });
+    }
+    if (!this.isIdle) this.keepFor(raft.view().progress);
   }
 
   /** The message for a piece, or undefined if that snapshot is gone or cannot be read now. The server asks again. */

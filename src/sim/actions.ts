@@ -25,6 +25,8 @@ export type Fault =
   | { readonly kind: "pause"; readonly node: NodeId; readonly forMs: number }
   | { readonly kind: "clockStep"; readonly node: NodeId; readonly byMs: number }
   | { readonly kind: "clockDrift"; readonly node: NodeId; readonly rate: number }
+  /** Applying takes this long from now on; 0 ends it. */
+  | { readonly kind: "slowApply"; readonly node: NodeId; readonly msPerCommand: number }
   /** Syncs take up to `upToMs` from now on; 0 ends it. */
   | { readonly kind: "diskStall"; readonly node: NodeId; readonly upToMs: number }
   /** The next sync, append or rename fails. */
@@ -132,6 +134,10 @@ function drawn(name: keyof FaultRates, atMs: number, nodes: readonly NodeId[], r
         node,
         upToMs: 0,
       });
+    case "slowApply": {
+      const slow = { kind: "slowApply", node } as const;
+      return lasting({ ...slow, msPerCommand: random.pick([5, 50, 200]) }, { ...slow, msPerCommand: 0 });
+    }
     case "diskError":
       return once({ kind: "diskError", node, operation: random.pick(["sync", "append"]) });
     case "diskFull":
@@ -232,6 +238,10 @@ export function sentenceOfFault(fault: Fault): string {
       return fault.upToMs === 0
         ? `the disk of node ${fault.node} is fast again`
         : `syncs of node ${fault.node} take up to ${fault.upToMs} ms`;
+    case "slowApply":
+      return fault.msPerCommand === 0
+        ? `node ${fault.node} applies commands quickly again`
+        : `node ${fault.node} takes ${fault.msPerCommand} ms to apply a command`;
     case "diskError":
       return `the next ${fault.operation} of node ${fault.node} fails`;
     case "diskFull":

@@ -10,6 +10,8 @@ import { Violation } from "./violation.ts";
 /** The requests that came with the present inputs and are not answered yet. */
 export class AnswerWatch {
   readonly #unanswered = new Set<number>();
+  /** Whether entries wait for the disk behind a backlog (`src/replica/backlog.ts`). Their answer stays owed. */
+  isApplyingFirst = false;
 
   /** Without room for it, nothing can be promised, and an answer would be a promise. */
   forgive(): void {
@@ -34,6 +36,7 @@ export class AnswerWatch {
   /** All that follows from the inputs has been done, or the next ones come. */
   end(node: NodeId): void {
     for (const exchange of this.#unanswered) {
+      if (this.isApplyingFirst && EXCHANGES[exchange % 8] === "AppendEntriesRequest") continue;
       throw new Violation(
         "requests-are-answered",
         `node ${node} left unanswered: ${EXCHANGES[exchange % 8]} of node ${Math.floor(exchange / 8)}`,

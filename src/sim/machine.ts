@@ -15,6 +15,7 @@ import type { Random } from "../platform/virtual/random.ts";
 import { Stream } from "../platform/virtual/stream.ts";
 import type { Configuration, NodeId, RaftView, WishedRole } from "../raft/mod.ts";
 import { DivergedError, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
+import { NO_HOST } from "../replica/responses.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
 import { StorageError } from "../storage/errors.ts";
 import { addressAt, beginDirectory, beginningOf, firstPort, openDirectory } from "./beginnings.ts";
@@ -52,6 +53,8 @@ export class Machine {
   readonly flags = { isRejoining: false, isNewCluster: false };
   /** The feature levels of its program, if a scenario has upgraded it. */
   levels: readonly string[] | undefined;
+  /** How long it takes to apply a command. */
+  msPerCommand = 0;
   /** Whether it has ever had anything on its disk. */
   hasDisk = false;
   /** The members that it was told of when it was to join. */
@@ -151,7 +154,7 @@ export class Machine {
       platform: this.#hooks.platform?.(process) ?? process,
       log: undefined,
       addresses: { listensAt },
-      hostFacts: () => ({ version: "", uptimeMs: 0, freeBytes: 0, warnings: [] }),
+      hostFacts: () => NO_HOST,
       store: this.levels === undefined ? store : Object.assign(store, { levels: this.levels }),
       makeReplica: (...parts) => this.#makeReplica(process, ...parts),
       ended: (end, error) => this.#onEnd(error ?? end, "running"),
@@ -190,6 +193,7 @@ export class Machine {
         world: this.#world,
         hooks: this.#hooks,
         trueMs: () => process.trueMs,
+        onApplied: () => process.wait(this.msPerCommand),
         onEvent: (event) => this.#onEvent(event),
       },
     );
@@ -259,6 +263,7 @@ export class Machine {
   /** All faults of this machine end, and it runs. */
   recoverFully(): void {
     this.trouble.end();
+    this.msPerCommand = 0;
     this.setClockRate(1);
     this.#isStartDue = this.#isStopping;
     if (this.isUp) this.#process?.wake();
@@ -273,6 +278,7 @@ export class Machine {
   setAside(): void {
     this.kill();
     this.trouble.end();
+    this.msPerCommand = 0;
   }
 
   /** Its clock jumps. */

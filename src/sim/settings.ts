@@ -46,6 +46,8 @@ export interface FaultRates {
   readonly stop: number;
   /** Somebody asks a node how it is. That is no fault, and must be none in whatever state the node is. */
   readonly inquiry: number;
+  /** A node takes long to apply a command, so that committed entries wait over many turns. */
+  readonly slowApply: number;
 }
 
 export interface Settings {
@@ -122,6 +124,7 @@ export const NO_FAULTS: FaultRates = {
   newState: 0,
   stop: 0,
   inquiry: 0,
+  slowApply: 0,
 };
 
 /** The settings of `seed`. */
@@ -164,6 +167,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
       diskFull: dial(4),
       bitFlip: dial(3),
       wipe: dial(2),
+      slowApply: new Random(seed, "slow").pick([0, 0, 0, 10, 60]),
     },
     // Drawn separately, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),

@@ -27,6 +27,7 @@ export interface Watch {
   readonly hooks: MutantHooks;
   /** The true time at which what is done now is done. */
   readonly trueMs: () => number;
+  readonly onApplied: () => void;
   readonly onEvent: (event: ReplicaEvent) => void;
 }
 
@@ -67,6 +68,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
       applied: (entry, index, result) => {
         if (index === entry.index) singles = singlesOf(entry);
         checker.onApplied(node, singles[index - entry.index] ?? entry, result, this.store.digest);
+        watch.onApplied();
       },
       installed: (position) => checker.onInstalled(node, position, this.store.digest, this.view()),
     };
@@ -105,6 +107,9 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     const view = this.view();
     this.#maybeShow(view);
     if (this.isDiskFull) this.#answers.forgive();
+    const { durableIndex, lastIndex } = view.log;
+    this.#answers.isApplyingFirst = view.lastApplied < Math.min(view.commitIndex, durableIndex) &&
+      durableIndex < lastIndex;
     this.#answers.end(this.#watch.node);
     const { node, world: { checker, queue } } = this.#watch;
     checker.afterStep(node, view);

@@ -231,6 +231,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.faultCounts[fault.kind] = (this.faultCounts[fault.kind] ?? 0) + 1;
     this.trace.mix(this.queue.nowMs, 99, fault.kind.length, "node" in fault ? fault.node : 0);
     this.trace.say(this.queue.nowMs, () => sentenceOfFault(fault), "fault");
+    if (isDirectoryFault(fault)) return this.directories.do(fault);
     switch (fault.kind) {
       case "partition":
         return this.network.partition(this.nodes, fault.groups);
@@ -257,6 +258,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
         return this.machine(fault.node).stepClock(fault.byMs);
       case "clockDrift":
         return this.machine(fault.node).setClockRate(fault.rate);
+      case "slowApply":
+        return void (this.machine(fault.node).msPerCommand = fault.msPerCommand);
       case "diskStall":
         return this.machine(fault.node).trouble.stall(fault.upToMs);
       case "diskError":
@@ -276,14 +279,6 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       case "moveMember":
       case "transfer":
         return; // done above
-      case "backUp":
-      case "putBack":
-      case "otherDirectory":
-      case "wrongDirectory":
-      case "moveCluster":
-      case "impostor":
-      case "flagLeft":
-        return this.directories.do(fault);
     }
   }
 

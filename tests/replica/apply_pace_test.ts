@@ -22,26 +22,15 @@ Deno.test("ApplyPace finds what fits into 10 ms, and comes back when the machine
   assertEquals(countsAt(pace, 0, 10), [2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
 });
 
-for (
-  const [title, isLeader, newCount, lastCount] of [
-    ["a follower that stays behind applies as much as comes", false, 4, 4],
-    ["a follower that cannot keep up applies for 30 ms in a turn", false, 100, 6],
-    ["a leader that stays behind keeps its turns short", true, 4, 1],
-  ] as const
-) {
-  Deno.test(title, () => {
-    const pace = new ApplyPace();
-    let [lastApplied, commitIndex] = [0, 0];
-    const counts = Array.from({ length: 100 }, () => {
-      const before = lastApplied;
-      pace.beginFlush(lastApplied, commitIndex += newCount, isLeader);
-      do pace.note(1, 5); while (pace.mayGoOn(++lastApplied, () => true));
-      pace.endFlush(commitIndex);
-      return lastApplied - before;
-    });
-    assertEquals([counts[10], counts.at(-1)], [1, lastCount]);
-  });
-}
+Deno.test("a node that stays behind keeps its turns short", () => {
+  const pace = new ApplyPace();
+  for (let turn = 1; turn <= 100; turn++) {
+    pace.beginFlush(turn - 1, 4 * turn);
+    pace.note(1, 5);
+    assertEquals(pace.mayGoOn(turn, () => true), false);
+    pace.endFlush(4 * turn);
+  }
+});
 
 Deno.test("a leader with a slow machine makes small batches, and applies one of them in a long turn", () => {
   const fixture = new Fixture([1, 2, 3], 100);

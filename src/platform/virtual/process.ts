@@ -62,7 +62,7 @@ export class Process implements Platform {
   #following: (() => void)[] = [];
   /** How far the machine's clock was set back in all. The time of a process never goes back. */
   #setBackMs = 0;
-  /** How long the present turn has waited for the disk. */
+  /** How long the present turn has waited for the disk, or for slow work. */
   #waitedMs = 0;
 
   constructor(parts: ProcessParts) {
@@ -137,7 +137,7 @@ export class Process implements Platform {
     else this.#turnLater();
   }
 
-  /** The present turn waits for the disk. */
+  /** The present turn waits for the disk, or for slow work. */
   wait(forMs: number): void {
     this.#waitedMs += forMs;
   }

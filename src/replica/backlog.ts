@@ -1,0 +1,71 @@
+/**
+ * The committed entries that a node has yet to apply. They wait in memory.
+ *
+ * Writers wait for a leader that is behind, but nobody waits for what a follower applies. A slow one would log entries
+ * faster than it applies them, until its memory is full. So a follower that stays behind applies as much as its last
+ * write has brought, and only then writes again. It has fewer syncs to pay for. And it acknowledges later, so the
+ * leader's window closes: the rest waits on the leader's disk, until a snapshot lets the follower skip it.
+ *
+ * Writers do wait for that acknowledgement if another node is down. So the follower keeps it back for long only while
+ * the leader commits without it, or when its memory allows nothing else.
+ *
+ * @module
+ */
+import type { Entry } from "../../packraft/mod.ts";
+import { ENTRY_OVERHEAD_BYTES } from "../raft/mod.ts";
+
+/** A backlog that is gone after this much work delays no write. */
+const BURST_MS = 250;
+/** For how long a write waits if the leader may need it. */
+const NEEDED_MS = 100;
+/** By how much a backlog may grow while the leader commits without this node. */
+const SPARED_BYTES = 32 * 1024 * 1024;
+/** By how much it may grow at all. A node that is suddenly needed can still take the log since a small snapshot. */
+const MAX_BYTES = 192 * 1024 * 1024;
+
+/** Lives from a flush that leaves entries unapplied to the next that leaves none. Its times are those of applying. */
+export class Backlog {
+  /** Only growth counts: a node that starts with a long log has that in memory anyway. */
+  #grownBytes = 0;
+  #unwrittenBytes = 0;
+  /** How much is to be applied before the next write. */
+  #dueBytes = 0;
+  #workedMs = 0;
+  /** For how long the leader may have waited for the next write. */
+  #neededMs = 0;
+  #leaderCommit = 0;
+
+  /** Whether the next write should wait. */
+  get comesFirst(): boolean {
+    if (this.#workedMs < BURST_MS || this.#dueBytes <= 0) return false;
+    return this.#neededMs < NEEDED_MS || this.#grownBytes > MAX_BYTES;
+  }
+
+  noteReceived(entries: readonly Entry[]): void {
+    const bytes = bytesOf(entries);
+    this.#grownBytes += bytes;
+    this.#unwrittenBytes += bytes;
+  }
+
+  noteWritten(): void {
+    this.#dueBytes = this.#unwrittenBytes;
+    this.#unwrittenBytes = this.#neededMs = 0;
+  }
+
+  noteApplied(entries: readonly Entry[], tookMs: number): void {
+    const bytes = bytesOf(entries);
+    this.#grownBytes = Math.max(0, this.#grownBytes - bytes);
+    this.#dueBytes -= bytes;
+    this.#workedMs += tookMs;
+    this.#neededMs += tookMs;
+  }
+
+  noteLeaderCommit(index: number): void {
+    if (index > this.#leaderCommit && this.#grownBytes > SPARED_BYTES) this.#neededMs = 0;
+    this.#leaderCommit = index;
+  }
+}
+
+function bytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { data }) => sum + data.length + ENTRY_OVERHEAD_BYTES, 0);
+}

@@ -1,0 +1,114 @@
+/** A follower that applies more slowly than its leader writes. */
+import { assert, assertEquals, assertLess } from "@std/assert";
+import { command, preVoteRequest } from "../raft/messages.ts";
+import { Fixture } from "./fixture.ts";
+import { appendRequest } from "./options.ts";
+
+const MEBIBYTE = new Uint8Array(1024 * 1024);
+const WINDOW = 16;
+
+/** Node 2 leads, and has entries of 1 MiB without end. Node 1 applies one of them in each turn, which takes 20 ms. */
+class SlowFollower extends Fixture {
+  sentUpTo = 0;
+  matchIndex = 0;
+  leaderCommit = 0;
+
+  constructor() {
+    super([1, 2, 3]);
+    this.isTurnLong = true;
+    this.msPerCommand = 20;
+  }
+
+  get backlog(): number {
+    return this.sentUpTo - this.replica.view().lastApplied;
+  }
+
+  /** The leader fills the window in each turn. Returns for how many turns it waited for an acknowledgement at most. */
+  feed(turnCount: number, commits: "without it" | "with it", window = WINDOW): number {
+    let [waited, longest] = [0, 0];
+    for (let turn = 0; turn < turnCount; turn++) {
+      this.leaderCommit = Math.max(this.leaderCommit + (commits === "with it" ? 0 : WINDOW), this.matchIndex);
+      const before = this.matchIndex;
+      this.send(Math.max(0, before + window - this.sentUpTo));
+      waited = this.matchIndex > before ? 0 : waited + 1;
+      longest = Math.max(longest, waited);
+    }
+    return longest;
+  }
+
+  send(count: number, term = 1): void {
+    const { sentUpTo: prevLogIndex, leaderCommit } = this;
+    const entries = Array.from({ length: count }, () => ({ ...command(++this.sentUpTo, 1), data: MEBIBYTE }));
+    const fields = { term, prevLogIndex, prevLogTerm: Math.min(prevLogIndex, 1), leaderCommit, readRound: 1 };
+    for (const answer of this.receive(2, appendRequest({ ...fields, entries }))) {
+      if (answer.type === "AppendEntriesResponse") this.matchIndex = answer.matchIndex;
+    }
+    assert(
+      this.matchIndex <= this.replica.view().log.durableIndex,
+      "it acknowledged what it has not written",
+    );
+  }
+}
+
+function stayingBehind(): SlowFollower {
+  const follower = new SlowFollower();
+  assertEquals(follower.feed(12, "without it", 2), 0, "a burst delays no write");
+  return follower;
+}
+
+function withUnwrittenEntries(): SlowFollower {
+  const follower = stayingBehind();
+  while (follower.feed(1, "without it") === 0) assertLess(follower.backlog, 100);
+  return follower;
+}
+
+Deno.test("a slow follower that nobody needs holds 32 MiB and a few windows", () => {
+  const follower = stayingBehind();
+  follower.feed(300, "without it");
+  assertLess(follower.backlog, 32 + 3 * WINDOW);
+  assertEquals(follower.replica.view().lastApplied, 312, "it applied in every turn");
+});
+
+Deno.test("a slow follower that is needed acknowledges within 100 ms, until it holds 192 MiB", () => {
+  const follower = stayingBehind();
+  assertEquals(follower.feed(60, "with it") * follower.msPerCommand, 100);
+  follower.feed(300, "with it");
+  assertLess(follower.backlog, 192 + 3 * WINDOW);
+});
+
+Deno.test("a follower that works off a backlog acknowledges single writes at once", () => {
+  const follower = withUnwrittenEntries();
+  follower.feed(10, "with it", 1);
+  assertEquals([follower.feed(10, "with it", 1), follower.backlog > 10], [0, true]);
+});
+
+Deno.test("entries that wait for the disk are written without another message", () => {
+  const follower = withUnwrittenEntries();
+  while (follower.replica.nextWakeMs() <= 0) follower.replica.flush();
+  assertEquals(follower.replica.view().log.durableIndex, follower.sentUpTo);
+});
+
+for (
+  const [what, ask, answer] of [
+    ["a heartbeat", (follower: SlowFollower) => follower.send(0), "AppendEntriesResponse"],
+    ["a new leader", (follower: SlowFollower) => follower.send(0, 2), "AppendEntriesResponse"],
+    ["a candidate", (follower: SlowFollower) => follower.receive(3, preVoteRequest(2)), "PreVoteResponse"],
+  ] as const
+) {
+  Deno.test(`${what} does not wait for a follower's backlog`, () => {
+    const follower = withUnwrittenEntries();
+    ask(follower);
+    assertEquals(follower.sent.at(-1)?.message.type, answer);
+  });
+}
+
+Deno.test("a follower with a backlog lets one election timeout pass before it stands", () => {
+  const follower = stayingBehind();
+  follower.feed(30, "without it");
+  let nowMs = 0;
+  while (follower.replica.view().role === "follower") {
+    follower.replica.advance(nowMs += 5);
+    follower.replica.flush();
+  }
+  assertEquals([nowMs, follower.backlog > 0], [2 * 50, true]);
+});
