@@ -103,20 +103,30 @@ export function isLeaderAlive(state: ServerState): boolean {
   }
 }
 
+/**
+ * A refusal says nothing of entries, so it does not hurry them to the disk. Else a server that asks all the time would
+ * make a slow follower take ever more of them.
+ */
+function answerCandidate(
+  state: ServerState,
+  to: NodeId,
+  message: PreVoteResponse | RequestVoteResponse,
+): void {
+  if (message.voteGranted) state.outbox.promise({ to, message });
+  else state.outbox.promiseTerm({ to, message });
+}
+
 /** Answers whether it would vote, and changes nothing. */
 export function handlePreVoteRequest(state: ServerState, from: NodeId, request: PreVoteRequest): void {
   const refusal = orRemoved(state, from, refusalOfPreVote(state, request));
   tellRefusal(state, from, request.term, refusal, true);
-  state.outbox.promise({
-    to: from,
-    message: {
-      type: "PreVoteResponse",
-      term: state.currentTerm,
-      requestTerm: request.term,
-      voteGranted: refusal === "none",
-      refusal,
-      configurationIndex: state.committedConfiguration.index,
-    },
+  answerCandidate(state, from, {
+    type: "PreVoteResponse",
+    term: state.currentTerm,
+    requestTerm: request.term,
+    voteGranted: refusal === "none",
+    refusal,
+    configurationIndex: state.committedConfiguration.index,
   });
   if (refusal === "none") maybeYield(state, from, request);
 }
@@ -149,16 +159,13 @@ export function handleRequestVoteRequest(
     state.setHardState(state.currentTerm, from);
     state.resetElectionTimer();
   }
-  state.outbox.promise({
-    to: from,
-    message: {
-      type: "RequestVoteResponse",
-      term: state.currentTerm,
-      requestTerm: request.term,
-      voteGranted: refusal === "none",
-      refusal,
-      configurationIndex: state.committedConfiguration.index,
-    },
+  answerCandidate(state, from, {
+    type: "RequestVoteResponse",
+    term: state.currentTerm,
+    requestTerm: request.term,
+    voteGranted: refusal === "none",
+    refusal,
+    configurationIndex: state.committedConfiguration.index,
   });
 }
 

@@ -39,6 +39,8 @@ export interface Progress {
   sentCommitIndex: number;
   /** When the follower was last heard from. */
   heardMs: number;
+  /** When it last showed the hash that it was asked for. One with a backlog has not applied that entry yet. */
+  keptUpMs: number;
   /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
   askedMs: number;
   /** When it was last sent entries from the disk. */
@@ -121,6 +123,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     isWatched: false,
     sentCommitIndex: 0,
     heardMs: nowMs,
+    keptUpMs: nowMs,
     askedMs: nowMs,
     unloadedSentMs: nowMs,
     readings: newReadings(),

@@ -118,6 +118,7 @@ export function handleAppendEntriesResponse(
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
   noteHeard(state, progress);
   progress.readRound = Math.max(progress.readRound, response.readRound);
+  if (response.hashIndex > 0) progress.keptUpMs = state.nowMs;
   progress.isWatched = response.isWatched;
   noteReading(state.role, progress.readings, response.clockMs);
   compareStates(state, state.role, from, response);

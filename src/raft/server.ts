@@ -183,7 +183,7 @@ export class RaftServer {
     flushTransfer(state);
     // This includes entries that are not durable here: a quorum has them. So a leader whose disk is full still answers
     // reads.
-    const upTo = Math.min(state.commitIndex, state.handedToApply + maxCommitted);
+    const upTo = Math.min(state.commitIndex, state.handedToApply + (this.#mayApply ? maxCommitted : 0));
     const committed = state.log.slice(state.handedToApply, upTo);
     const last = committed.at(-1);
     if (last !== undefined) state.handedToApply = lastIndexOf(last);
@@ -192,9 +192,14 @@ export class RaftServer {
 
   /** When `{kind: "time"}` is wanted next, in milliseconds of the same clock. */
   nextWakeMs(): number {
-    const { role, electionDeadlineMs, nowMs, handedToApply, commitIndex } = this.#state;
-    if (handedToApply < commitIndex) return this.#clockMs; // there is more to apply
-    return this.#clockMs + (dueMsOf(role, electionDeadlineMs) - nowMs);
+    const { role, electionDeadlineMs, nowMs, handedToApply, commitIndex, appliesFromMs } = this.#state;
+    if (handedToApply < commitIndex && this.#mayApply) return this.#clockMs;
+    const applyMs = handedToApply < commitIndex ? appliesFromMs : Infinity;
+    return this.#clockMs + (Math.min(applyMs, dueMsOf(role, electionDeadlineMs)) - nowMs);
+  }
+
+  get #mayApply(): boolean {
+    return this.#state.nowMs >= this.#state.appliesFromMs;
   }
 
   get isLeader(): boolean {
@@ -242,7 +247,8 @@ export class RaftServer {
   /** Whether this follower has durable entries to apply, and would delay only acknowledgements by writing after that. */
   get mayWriteLater(): boolean {
     const { role, handedToApply, outbox } = this.#state;
-    return role.name === "follower" && handedToApply < this.durableCommitIndex && !outbox.isWriteUrgent;
+    return role.name === "follower" && this.#mayApply && handedToApply < this.durableCommitIndex &&
+      !outbox.isWriteUrgent;
   }
 
   /**

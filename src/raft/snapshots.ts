@@ -207,6 +207,10 @@ export function handleChunkStored(
   nextOffset: number,
 ): void {
   const isHere = lastIncludedIndex <= state.lastApplied;
+  // Work on a backlog between the pieces would make the transfer several times as slow, and writes may wait for it.
+  if (lastIncludedIndex > state.log.lastIndex && nextOffset > 0) {
+    state.appliesFromMs = state.nowMs + state.options.electionTimeoutMs.min;
+  }
   respond(state, from, state.currentTerm, lastIncludedIndex, nextOffset, isHere);
 }
 
@@ -219,6 +223,7 @@ export function handleSnapshotInstalled(
 ): void {
   if (position.index <= state.lastApplied) return;
   state.installSnapshot(position, configuration);
+  state.appliesFromMs = -Infinity;
   maybeFreshen(state);
   state.outbox.tell({ kind: "snapshotInstalled", from, index: position.index });
   respond(state, from, state.currentTerm, position.index, 0, true);

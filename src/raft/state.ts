@@ -59,6 +59,8 @@ export class ServerState {
   transferTokens: number[] = [];
   /** Whether this server yielded to another candidate the last time that one stood. */
   hasYielded = false;
+  /** Nothing is applied before this time, because a snapshot is arriving that will take the place of it. */
+  appliesFromMs = -Infinity;
   /**
    * The entry that removed this node, since when it waits for an entry that takes it in again, and how often it has
    * waited.

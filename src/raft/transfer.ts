@@ -132,14 +132,15 @@ export function handOverAndLeave(state: ServerState, leader: Leader, reason: str
   becomeFollower(state, state.currentTerm, 0, reason);
 }
 
-/** The voter with the most of the log among those that answer, or 0. */
+/**
+ * The voter with the most of the log among those that answer, or 0. One with a backlog comes last: it would answer
+ * nobody until it has applied all.
+ */
 function bestSuccessor(state: ServerState, leader: Leader): NodeId {
-  let best = 0;
-  let bestMatch = -1;
-  for (const [node, { matchIndex }] of leader.progress) {
-    if (!state.isCounted(node) || !isHeard(state, leader, node) || matchIndex <= bestMatch) continue;
-    best = node;
-    bestMatch = matchIndex;
-  }
-  return best;
+  const able = [...leader.progress].filter(([node]) => state.isCounted(node) && isHeard(state, leader, node));
+  const ready = able.filter(([, { keptUpMs }]) =>
+    state.nowMs - keptUpMs <= state.options.electionTimeoutMs.max
+  );
+  const [best] = (ready.length > 0 ? ready : able).sort(([, a], [, b]) => b.matchIndex - a.matchIndex);
+  return best?.[0] ?? 0;
 }

@@ -12,19 +12,26 @@
  * @module
  */
 import type { Entry } from "../../packraft/mod.ts";
+import type { ReplicatedState } from "../machine/mod.ts";
 import { ENTRY_OVERHEAD_BYTES } from "../raft/mod.ts";
 
 /** A backlog that is gone after this much work delays no write. */
 const BURST_MS = 250;
 /** For how long a write waits if the leader may need it. */
 const NEEDED_MS = 100;
-/** By how much a backlog may grow while the leader commits without this node. */
+/** By how much a backlog may grow while the leader commits without this node, on top of what a snapshot would take. */
 const SPARED_BYTES = 32 * 1024 * 1024;
-/** By how much it may grow at all. A node that is suddenly needed can still take the log since a small snapshot. */
+/**
+ * By how much it may grow at all, on top of twice that. So a node that is suddenly needed can still take the leader's
+ * whole log, which grows as long as the state.
+ */
 const MAX_BYTES = 192 * 1024 * 1024;
+
+type SizedState = Pick<ReplicatedState, "approximateBytes">;
 
 /** Lives from a flush that leaves entries unapplied to the next that leaves none. Its times are those of applying. */
 export class Backlog {
+  readonly #state: SizedState;
   /** Only growth counts: a node that starts with a long log has that in memory anyway. */
   #grownBytes = 0;
   #unwrittenBytes = 0;
@@ -35,10 +42,14 @@ export class Backlog {
   #neededMs = 0;
   #leaderCommit = 0;
 
+  constructor(state: SizedState) {
+    this.#state = state;
+  }
+
   /** Whether the next write should wait. */
   get comesFirst(): boolean {
     if (this.#workedMs < BURST_MS || this.#dueBytes <= 0) return false;
-    return this.#neededMs < NEEDED_MS || this.#grownBytes > MAX_BYTES;
+    return this.#neededMs < NEEDED_MS || this.#grownBytes > MAX_BYTES + 2 * this.#state.approximateBytes;
   }
 
   noteReceived(entries: readonly Entry[]): void {
@@ -61,7 +72,8 @@ export class Backlog {
   }
 
   noteLeaderCommit(index: number): void {
-    if (index > this.#leaderCommit && this.#grownBytes > SPARED_BYTES) this.#neededMs = 0;
+    const isLarge = this.#grownBytes > SPARED_BYTES + this.#state.approximateBytes;
+    if (index > this.#leaderCommit && isLarge) this.#neededMs = 0;
     this.#leaderCommit = index;
   }
 }

@@ -277,17 +277,16 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
     while (this.#perform() && this.#mayGoOn());
     this.#pace.endFlush(this.#raft.commitIndex);
-    if (this.#store.lastApplied < this.#raft.commitIndex) this.#backlog ??= new Backlog();
+    if (this.#store.lastApplied < this.#raft.commitIndex) this.#backlog ??= new Backlog(this.#store);
     else this.#backlog = undefined;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
   }
 
-  /** A leader's own work is no standstill. Else its clock would stop during a backlog, and with it its heartbeats. */
+  /** Own work is no standstill. Else the clock would stop during a backlog: no heartbeats would leave, and no votes. */
   #workedUpToMs(): number {
-    const nowMs = this.#raft.isLeader ? this.#output.now?.() : undefined;
-    return Math.min(nowMs ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
+    return Math.min(this.#output.now?.() ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
   }
 
   /**

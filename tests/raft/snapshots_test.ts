@@ -195,6 +195,16 @@ Deno.test("a follower hands a piece out to be kept and says how much it has, whe
   ]);
 });
 
+Deno.test("a follower applies nothing that an arriving snapshot will replace, until the pieces stop", () => {
+  const server = new TestServer(1, VOTERS);
+  const message = appendRequest({ term: 2, entries: logOf(1, 1), leaderCommit: 2 });
+  server.step({ kind: "message", from: 2, message });
+  server.step({ kind: "chunkStored", from: 2, lastIncludedIndex: 4, nextOffset: 60 });
+  assertEquals(server.take().committed, []);
+  server.wait(ELECTION_MIN_MS);
+  assertEquals(server.take().committed, logOf(1, 1));
+});
+
 Deno.test("an installed snapshot replaces a log that does not contain its end", () => {
   const server = new TestServer(1, VOTERS, {
     entries: logOf(1, 1),

@@ -15,6 +15,7 @@ import {
 import { deregister, shown } from "./members.ts";
 import {
   appendRequest,
+  appendResponse,
   assertReady,
   eventsOf,
   logOf,
@@ -183,6 +184,14 @@ Deno.test("with 0 the voter with the most of the log is chosen, of those that an
   another.transfer(7, 0);
   const [begun] = eventsOf(another.settle(), "transferBegun");
   assert(begun?.to === 2 || begun?.to === 3, "node 4 is silent by now");
+});
+
+Deno.test("with 0 a voter that has long had no hash to show comes last: it has a backlog", () => {
+  const leader = settledLeader();
+  passTime(leader, 2 * ELECTION_MAX_MS);
+  leader.receiveDurably(3, appendResponse({ term: 2, matchIndex: 1, hashIndex: 1 }));
+  leader.transfer(7, 0);
+  assertEquals(told(leader.settle()), [3]);
 });
 
 Deno.test("who asks for the same transfer meanwhile is told with the others, and who wants another is refused", () => {

@@ -1,6 +1,6 @@
 /** A follower that applies more slowly than its leader writes. */
 import { assert, assertEquals, assertLess } from "@std/assert";
-import { command, preVoteRequest } from "../raft/messages.ts";
+import { command, preVoteRequest, voteRequest } from "../raft/messages.ts";
 import { Fixture } from "./fixture.ts";
 import { appendRequest } from "./options.ts";
 
@@ -92,7 +92,11 @@ for (
   const [what, ask, answer] of [
     ["a heartbeat", (follower: SlowFollower) => follower.send(0), "AppendEntriesResponse"],
     ["a new leader", (follower: SlowFollower) => follower.send(0, 2), "AppendEntriesResponse"],
-    ["a candidate", (follower: SlowFollower) => follower.receive(3, preVoteRequest(2)), "PreVoteResponse"],
+    [
+      "a candidate",
+      (follower: SlowFollower) => follower.receive(3, voteRequest(2, 999, 1, true)),
+      "RequestVoteResponse",
+    ],
   ] as const
 ) {
   Deno.test(`${what} does not wait for a follower's backlog`, () => {
@@ -111,4 +115,19 @@ Deno.test("a follower with a backlog lets one election timeout pass before it st
     follower.replica.flush();
   }
   assertEquals([nowMs, follower.backlog > 0], [2 * 50, true]);
+});
+
+Deno.test("a candidate is refused at once, and that lets no more entries in", () => {
+  const follower = withUnwrittenEntries();
+  assertEquals(follower.receive(3, preVoteRequest(2)).map(({ type }) => type), ["PreVoteResponse"]);
+  assertLess(follower.replica.view().log.durableIndex, follower.sentUpTo);
+});
+
+Deno.test("a follower whose turns are longer than a heartbeat notices that its leader is dead, and would vote", () => {
+  const follower = stayingBehind();
+  follower.standStill(0);
+  follower.feed(30, "without it");
+  for (let turn = 0; turn < 8; turn++) follower.standStill(0);
+  const answer = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
+  assertEquals([answer?.type === "PreVoteResponse" && answer.refusal, follower.backlog > 0], ["none", true]);
 });

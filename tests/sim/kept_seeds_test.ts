@@ -28,5 +28,11 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
   Deno.test(`drafty sim --seed ${seed} holds: ${story}`, () => {
     assertEquals(runSeed({ seed: Number(seed) }).failure, undefined);
+    const override = { faults: { slowApply: 0 } };
+    assertEquals(
+      runSeed({ seed: Number(seed), override }).failure,
+      undefined,
+      "with the faults that it had then",
+    );
   });
 }

@@ -18,6 +18,7 @@ const FAULT_KINDS = [
   "power_cut",
   "cut_in_operation",
   "pause",
+  "slow_apply",
   "clock_step",
   "clock_drift",
   "disk_stall",
