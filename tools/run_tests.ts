@@ -25,6 +25,7 @@ const LONG_SIMULATIONS = [
   "mutants_test.ts",
   "role_wishes_test.ts",
   "scenario_mutants_test.ts",
+  "scenario_seeds_test.ts",
   "shrink_test.ts",
   "sim_command_test.ts",
   "sim_jobs_test.ts",
@@ -34,6 +35,7 @@ const LONG_SIMULATIONS = [
 const LONG_PARTS = [
   "tests/client/caller_test.ts",
   "tests/client/tls_test.ts",
+  "tests/packraft/changed_bytes_test.ts",
   "tests/packraft/fuzz_test.ts",
   "tests/replica/kept_memory_test.ts",
   "tests/storage/damage_test.ts",

@@ -126,29 +126,6 @@ for (const { name, bytes, error } of INVALID_VECTORS) {
   });
 }
 
-Deno.test("no changed byte of a valid frame goes unnoticed, whichever and to whatever", () => {
-  VALID_VECTORS.forEach(({ name, frame }, number) => {
-    // Every flip of one bit and of all eight; for some frames every other value too, which takes longer.
-    const masks = number % 10 === 0
-      ? Array.from({ length: 255 }, (_, i) => i + 1)
-      : [1, 2, 4, 8, 16, 32, 64, 128, 255];
-    const changed = frame.slice();
-    for (const [at, original] of frame.entries()) {
-      for (const mask of masks) {
-        changed[at] = original ^ mask;
-        try {
-          readAll([changed]);
-        } catch (error) {
-          if (error instanceof PackraftError) continue;
-          throw error;
-        }
-        assert(false, `${name}: byte ${at} xor ${mask} was taken`);
-      }
-      changed[at] = original;
-    }
-  });
-});
-
 for (const { name, command, bytes } of COMMAND_VECTORS) {
   Deno.test(`encodeCommand() and decodeCommand() agree with the vector: ${name}`, () => {
     const decoded = decodeCommand(bytes);

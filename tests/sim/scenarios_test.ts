@@ -1,5 +1,6 @@
 /**
- * The named scenarios: each holds on several seeds. `scenario_mutants_test.ts` shows that they can fail.
+ * The named scenarios: each holds. `scenario_seeds_test.ts` tries more seeds, and `scenario_mutants_test.ts` shows that
+ * they can fail.
  *
  * @module
  */
@@ -9,8 +10,6 @@ import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { scenario, type ScenarioResult } from "../../src/sim/scenario.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-
-const SEEDS = [1, 2, 3];
 
 /** The scenarios of which every list of Raft's failures should have one. */
 const REQUIRED = [
@@ -66,9 +65,7 @@ function replayOf(name: string, seed: number): string {
 
 for (const { name } of SCENARIOS) {
   Deno.test(`scenario ${name} holds`, () => {
-    for (const seed of SEEDS) {
-      assertEquals(run(name, seed).failure, undefined, replayOf(name, seed));
-    }
+    assertEquals(run(name, 1).failure, undefined, replayOf(name, 1));
   });
 }
 
