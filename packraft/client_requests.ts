@@ -115,7 +115,7 @@ export type ChangeMembersRequest = {
   readonly endpoints?: readonly Endpoint[];
 };
 
-/** Let another node lead: `to`, or for 0 the one with the most of the log. */
+/** Let another node lead: `to`, or for 0 the one that is furthest ahead. */
 export type TransferRequest = {
   readonly type: "TransferRequest";
   readonly to: number;

@@ -145,7 +145,7 @@ Start it with --join.`,
     parameters: ["[ID]"],
     options: [],
     details:
-      `Without an id, the voter that has most of the log. The exit code is 1 if it does not come to lead; then the old
+      `Without an id, the voter that is furthest ahead. The exit code is 1 if it does not come to lead; then the old
 leader goes on.`,
     examples: ["drafty client transfer 2"],
     load: async () => (await members()).transfer,
