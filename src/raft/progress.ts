@@ -39,10 +39,10 @@ export interface Progress {
   sentCommitIndex: number;
   /** When the follower was last heard from. */
   heardMs: number;
-  /** When it last showed the hash that it was asked for. One with a backlog has not applied that entry yet. */
-  keptUpMs: number;
   /** When it was first asked for an answer after that; not after `heardMs` while it owes none. */
   askedMs: number;
+  /** When it last showed the hash that it was asked for. One with a backlog has not applied that entry yet. */
+  keptUpMs: number;
   /** When it was last sent entries from the disk. */
   unloadedSentMs: number;
   /** The readings of its clock. */

@@ -108,7 +108,8 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     this.#maybeShow(view);
     if (this.isDiskFull) this.#answers.forgive();
     const { durableIndex, lastIndex } = view.log;
-    this.#answers.isApplyingFirst = view.lastApplied < Math.min(view.commitIndex, durableIndex) &&
+    this.#answers.isApplyingFirst = view.role === "follower" &&
+      view.lastApplied < Math.min(view.commitIndex, durableIndex) &&
       durableIndex < lastIndex;
     this.#answers.end(this.#watch.node);
     const { node, world: { checker, queue } } = this.#watch;
