@@ -124,15 +124,20 @@ class FakeNode implements AsyncDisposable {
 
 const LOAD = { inflight: 8, seconds: 0.1, warmUpSeconds: 0.05, keys: 10, value: benchValue(16) } as const;
 
+/** On a machine that is busy with other things, a tenth of a second may pass without an answer. */
+async function answeredLoad(...load: Parameters<typeof runLoad>): ReturnType<typeof runLoad> {
+  for (let attempt = 0; attempt < 100; attempt++) {
+    const figures = await runLoad(...load);
+    if (figures.perSecond > 0 && figures.latencies.count > LOAD.inflight) return figures;
+  }
+  throw new Error("100 loads measured next to nothing");
+}
+
 for (const work of WORKS) {
   netTest(`runLoad() with ${work} sends that and measures each request`, async () => {
     await using node = new FakeNode();
     using clients = new LoadClients(node.servers, 2);
-    let figures = await runLoad(clients, { ...LOAD, work });
-    // On a machine that is busy with other things, a tenth of a second may pass without an answer.
-    while (figures.perSecond === 0 || figures.latencies.count === 0) {
-      figures = await runLoad(clients, { ...LOAD, work });
-    }
+    const figures = await answeredLoad(clients, { ...LOAD, work });
     assertEquals([figures.work, figures.inflight, figures.errors], [work, 8, 0]);
     const sent = (counts: Map<string, number>) => [...counts.values()].reduce((sum, count) => sum + count, 0);
     const all = sent(node.puts) + sent(node.gets);
@@ -148,7 +153,7 @@ for (const work of WORKS) {
 netTest("runLoad() counts what fails, and goes on", async () => {
   await using node = new FakeNode(3);
   using clients = new LoadClients(node.servers, 1);
-  const figures = await runLoad(clients, { ...LOAD, work: "get" });
+  const figures = await answeredLoad(clients, { ...LOAD, work: "get" });
   assert(figures.errors > 0 && figures.latencies.count > 0);
   assertEquals(figures.firstError?.includes("no"), true);
 });
@@ -176,7 +181,7 @@ netTest("runLoad() tells now and then how far it is", async () => {
 netTest("LoadClients with one-shot requests connect for each of them", async () => {
   await using node = new FakeNode();
   using clients = new LoadClients(node.servers, 1, true);
-  const { latencies } = await runLoad(clients, { ...LOAD, inflight: 1, work: "get" });
+  const { latencies } = await answeredLoad(clients, { ...LOAD, inflight: 1, work: "get" });
   assert(node.connections >= latencies.count && latencies.count > 0);
 });
 
