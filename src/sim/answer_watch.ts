@@ -9,7 +9,8 @@ import { Violation } from "./violation.ts";
 
 /** The requests that came with the present inputs and are not answered yet. */
 export class AnswerWatch {
-  readonly #unanswered = new Set<number>();
+  /** For each exchange: whether all its requests brought entries. A heartbeat never waits behind a backlog. */
+  readonly #unanswered = new Map<number, boolean>();
   /** Whether entries wait for the disk behind a backlog (`src/replica/backlog.ts`). Their answer stays owed. */
   isApplyingFirst = false;
 
@@ -20,7 +21,10 @@ export class AnswerWatch {
 
   /** A message came from a peer. */
   received(from: NodeId, message: PeerMessage): void {
-    if (isRequest(message.type) && !isQuiet(message)) this.#unanswered.add(exchangeOf(from, message.type));
+    if (!isRequest(message.type) || isQuiet(message)) return;
+    const exchange = exchangeOf(from, message.type);
+    const hasEntries = message.type === "AppendEntriesRequest" && message.entries.length > 0;
+    this.#unanswered.set(exchange, hasEntries && this.#unanswered.get(exchange) !== false);
   }
 
   /** A message leaves for a peer. */
@@ -35,8 +39,8 @@ export class AnswerWatch {
 
   /** All that follows from the inputs has been done, or the next ones come. */
   end(node: NodeId): void {
-    for (const exchange of this.#unanswered) {
-      if (this.isApplyingFirst && EXCHANGES[exchange % 8] === "AppendEntriesRequest") continue;
+    for (const [exchange, hasEntries] of this.#unanswered) {
+      if (this.isApplyingFirst && hasEntries) continue;
       throw new Violation(
         "requests-are-answered",
         `node ${node} left unanswered: ${EXCHANGES[exchange % 8]} of node ${Math.floor(exchange / 8)}`,
