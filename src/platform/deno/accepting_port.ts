@@ -16,6 +16,8 @@ const PAUSE_MS = 50;
  * ones give their descriptors back only in that turn.
  */
 const CONNECTIONS_PER_TURN = 32;
+/** Or after this much work. The first connections of a crowd meet cold code, and each may have to close another. */
+const WORK_MS_PER_TURN = 1;
 
 /** One port, which may be open at several addresses. */
 export class AcceptingPort implements Port {
@@ -62,10 +64,16 @@ export async function acceptAll<Connection>(
   serve: (connection: Connection) => void,
   failed: (failure: AcceptFailure) => void,
 ): Promise<void> {
-  for (let count = 1;; count++) {
-    if (count % CONNECTIONS_PER_TURN === 0) await pause(0);
+  for (let count = 1, workedMs = 0;; count++) {
+    if (count === CONNECTIONS_PER_TURN || workedMs >= WORK_MS_PER_TURN) {
+      count = workedMs = 0;
+      await pause(0);
+    }
     try {
-      serve(await listener.accept());
+      const connection = await listener.accept();
+      const beganMs = performance.now();
+      serve(connection);
+      workedMs += performance.now() - beganMs;
     } catch (error) {
       if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return;
       const failure = failureOf(error);

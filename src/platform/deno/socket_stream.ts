@@ -67,8 +67,9 @@ export class SocketStream implements ByteStream {
   readonly #onError = (error: unknown): void => {
     if (!(error instanceof Error) || !isSocketError(error)) throw error;
     const user = this.#user;
+    if (user === undefined) return; // it is closed, and to close it again would build another error
     this.close();
-    user?.ended(error);
+    user.ended(error);
   };
 }
 

@@ -36,6 +36,17 @@ Deno.test("acceptAll() lets everything else have a turn in a flood of failures",
   assertEquals(turns > 5, true, `${turns} turns during 1,000 failures`);
 });
 
+Deno.test("acceptAll() lets timers ring between connections that take long to set up", async () => {
+  const did: string[] = [];
+  const listener = { accept: () => did.length < 4 ? Promise.resolve() : Promise.reject(CLOSED) };
+  await acceptAll(listener, () => {
+    did.push("serve");
+    setTimeout(() => did.push("timer"), 0);
+    for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
+  }, () => {});
+  assertEquals(did, ["serve", "timer", "serve", "timer"]);
+});
+
 testOnLoopback("acceptAll() hands over every connection", async () => {
   const listener = Deno.listen({ hostname: HOST, port: 0 });
   const served: Deno.TcpConn[] = [];
