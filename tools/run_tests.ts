@@ -119,7 +119,7 @@ const STAGES: readonly Stage[] = [
     name: "real processes",
     jobs: [
       ...(IS_ALL
-        ? [{ name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS }, withoutPermissions()]
+        ? [{ name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS }, ...withoutPermissions()]
         : []),
       ...largestFirst([
         ...WAITING_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
@@ -188,18 +188,26 @@ function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
 }
 
 function groupJob(name: string, paths: readonly string[], env?: Job["env"]): Job {
-  return testJob(name, ["tools/test_group.ts", "--", ...paths], env);
+  return testJob(name, asGroup(paths), env);
+}
+
+function asGroup(paths: readonly string[]): string[] {
+  return [...paths.map((path) => `--preload=./${path}`), "tools/test_group.ts"];
 }
 
 /** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */
-function withoutPermissions(): Job {
+function withoutPermissions(): Job[] {
   const long = [...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"].map((name) => `tests/sim/${name}`);
-  return {
-    name: "without permissions",
+  const parts = {
+    "tests": asGroup(testsIn("tests").filter((path) => !long.includes(path))),
+    "all other folders": ["--ignore=tests"],
+  };
+  return Object.entries(parts).map(([name, args]) => ({
+    name: `${name}, without permissions`,
     isRepeat: true,
     limitMs: FOLDERS_LIMIT_MS,
-    args: ["test", "--no-prompt", "--no-check", SEEDED, `--ignore=${long.join()}`],
-  };
+    args: ["test", "--no-prompt", "--no-check", SEEDED, ...args],
+  }));
 }
 
 function oneShot(path: string): Job {

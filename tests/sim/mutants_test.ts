@@ -31,7 +31,9 @@ for (const mutant of MUTANTS) {
 }
 
 Deno.test("runSeed() finds nothing under the settings of the mutants when no bug is put back", () => {
-  for (const { name, settings } of MUTANTS) {
+  // Equal settings make equal runs.
+  const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
+  for (const { name, settings } of distinct.values()) {
     if (settings === undefined) continue;
     const { failure } = runSeed({ seed: 1, override: settings });
     assertEquals(failure, undefined, `with the settings of ${name}: drafty sim --seed 1`);
