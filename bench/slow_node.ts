@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ReplicatedState } from "../src/machine/mod.ts";
+import { KeyValueMachine } from "../src/kv/key_value_machine.ts";
 import { runWatched } from "./watched_node.ts";
 
 const { searchParams } = new URL(import.meta.url);
@@ -16,10 +16,11 @@ Deno.FsFile.prototype.syncDataSync = function () {
   Atomics.wait(cell, 0, 0, Number(searchParams.get("syncMs")));
 };
 
-const { apply } = ReplicatedState.prototype;
-ReplicatedState.prototype.apply = function (entry, onApplied) {
-  Atomics.wait(cell, 0, 0, (entry.count ?? 1) * Number(searchParams.get("applyMs")));
-  return apply.call(this, entry, onApplied);
+// Retries never get here: their sessions answer them.
+const { apply } = KeyValueMachine.prototype;
+KeyValueMachine.prototype.apply = function (...args) {
+  Atomics.wait(cell, 0, 0, Number(searchParams.get("applyMs")));
+  return apply.apply(this, args);
 };
 
 await runWatched();

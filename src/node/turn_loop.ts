@@ -2,6 +2,9 @@
  * Runs the turns of a node. A turn takes in everything that has arrived, and then flushes it together with one sync. So
  * the busier a node is, the more writes share a sync.
  *
+ * Turns can follow each other without a look at the other sockets. So after a turn that applied for long, the state
+ * machine rests until a new timer has rung. Meanwhile turns only write, send and answer.
+ *
  * @module
  */
 import type { Replica } from "../replica/mod.ts";
@@ -13,7 +16,7 @@ import type { TurnWatch } from "./turn_watch.ts";
 
 export type LoopedReplica = Pick<
   Replica<unknown>,
-  "advance" | "flush" | "nextWakeMs" | "hasWork" | "work"
+  "advance" | "flush" | "needsRest" | "nextWakeMs" | "hasWork" | "work"
 >;
 
 export interface TurnLoopOptions {
@@ -34,6 +37,7 @@ export class TurnLoop {
   /** The time of day when it began. */
   wallMs = 0;
   #isFlushDue = false;
+  #isResting = false;
   /** Cancels the next slice of work that is not urgent; undefined if none waits. */
   #cancelWork: (() => void) | undefined;
   #workTookMs = 0;
@@ -42,7 +46,10 @@ export class TurnLoop {
   constructor(options: TurnLoopOptions) {
     this.#options = options;
     this.#turnNumber = options.luids.nextNumber("turn");
-    this.#alarm = new Alarm(() => this.wake(), options.platform);
+    this.#alarm = new Alarm(() => {
+      this.#isResting = false;
+      this.wake();
+    }, options.platform);
   }
 
   /** The name of the present turn, or of the last one. */
@@ -102,8 +109,10 @@ export class TurnLoop {
     this.#isFlushDue = false;
     if (this.#hasEnded || replica === undefined) return;
     try {
-      replica.flush();
-      this.#alarm.setBy(replica.nextWakeMs());
+      replica.flush(this.#isResting);
+      this.#isResting ||= replica.needsRest;
+      // The earliest deadline makes a new timer. The old one may be overdue, and ring before any socket is read.
+      this.#alarm.setBy(this.#isResting ? -Infinity : replica.nextWakeMs());
       this.#scheduleWork(replica);
       this.#options.watch.end(this.#nameTurn);
     } catch (error) {

@@ -43,4 +43,5 @@ export { hasOtherLevels } from "./feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
 export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
+export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";

@@ -12,6 +12,7 @@ import { memberOf } from "./configurations.ts";
 import { isHeard } from "./followers.ts";
 import { notMember } from "./membership.ts";
 import { broadcastHeartbeat } from "./appends.ts";
+import type { Progress } from "./progress.ts";
 import type { Leader, LeaderTransfer } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeCandidate, becomeFollower } from "./transitions.ts";
@@ -132,15 +133,18 @@ export function handOverAndLeave(state: ServerState, leader: Leader, reason: str
   becomeFollower(state, state.currentTerm, 0, reason);
 }
 
-/**
- * The voter with the most of the log among those that answer, or 0. One with a backlog comes last: it would answer
- * nobody until it has applied all.
- */
+/** The voter with the most of the log among those that answer, or 0. */
 function bestSuccessor(state: ServerState, leader: Leader): NodeId {
   const able = [...leader.progress].filter(([node]) => state.isCounted(node) && isHeard(state, leader, node));
-  const ready = able.filter(([, { keptUpMs }]) =>
-    state.nowMs - keptUpMs <= state.options.electionTimeoutMs.max
-  );
-  const [best] = (ready.length > 0 ? ready : able).sort(([, a], [, b]) => b.matchIndex - a.matchIndex);
+  const [best] = preferKeptUp(able, state.nowMs - state.options.electionTimeoutMs.max)
+    .toSorted(([, a], [, b]) => b.matchIndex - a.matchIndex);
   return best?.[0] ?? 0;
+}
+
+type Followers = readonly (readonly [NodeId, Readonly<Progress>])[];
+
+/** Leaves out those with a backlog, unless all have one. Such a leader would answer nobody until it has applied all. */
+export function preferKeptUp(followers: Followers, sinceMs: number): Followers {
+  const keptUp = followers.filter(([, { keptUpMs }]) => keptUpMs >= sinceMs);
+  return keptUp.length > 0 ? keptUp : followers;
 }

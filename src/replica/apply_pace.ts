@@ -26,6 +26,7 @@ export class ApplyPace {
   #goUpTo = 0;
   #flushUpTo = 0;
   #appliedMs = 0;
+  #isResting = false;
 
   /** @param maxCount what a quick machine gets */
   constructor(maxCount = MAX_COMMITTED) {
@@ -37,7 +38,17 @@ export class ApplyPace {
     return this.#count;
   }
 
-  beginFlush(lastApplied: number, commitIndex: number): void {
+  /** Whether the present flush applies nothing. */
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  get needsRest(): boolean {
+    return this.#appliedMs >= LEAST_MS;
+  }
+
+  beginFlush(lastApplied: number, commitIndex: number, isResting: boolean): void {
+    this.#isResting = isResting;
     // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
     const newCount = Math.max(0, commitIndex - this.#flushedCommitIndex);
     this.#goUpTo = lastApplied + this.#count;
@@ -52,7 +63,7 @@ export class ApplyPace {
   }
 
   endFlush(commitIndex: number): void {
-    this.#flushedCommitIndex = commitIndex;
+    if (!this.#isResting) this.#flushedCommitIndex = commitIndex;
   }
 
   /** The machine has carried out `count` commands. Retries do not count: they are quick, and come after each election. */

@@ -1,5 +1,5 @@
 /**
- * The committed entries that a node has yet to apply. They wait in memory.
+ * The committed entries that a follower has yet to apply. They wait in memory.
  *
  * Writers wait for a leader that is behind, but nobody waits for what a follower applies. A slow one would log entries
  * faster than it applies them, until its memory is full. So a follower that stays behind applies as much as its last
@@ -11,9 +11,9 @@
  *
  * @module
  */
-import type { Entry } from "../../packraft/mod.ts";
+import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
-import { ENTRY_OVERHEAD_BYTES } from "../raft/mod.ts";
+import { ENTRY_OVERHEAD_BYTES, type NodeId, type RaftView } from "../raft/mod.ts";
 
 /** A backlog that is gone after this much work delays no write. */
 const BURST_MS = 250;
@@ -71,7 +71,11 @@ export class Backlog {
     this.#neededMs += tookMs;
   }
 
-  noteLeaderCommit(index: number): void {
+  /** Only the present leader can show that it commits without this node. */
+  noteMessage(from: NodeId, message: PeerMessage, view: Pick<RaftView, "leader" | "currentTerm">): void {
+    if (message.type !== "AppendEntriesRequest") return;
+    if (from !== view.leader || message.term !== view.currentTerm) return;
+    const index = message.leaderCommit;
     const isLarge = this.#grownBytes > SPARED_BYTES + this.#state.approximateBytes;
     if (index > this.#leaderCommit && isLarge) this.#neededMs = 0;
     this.#leaderCommit = index;

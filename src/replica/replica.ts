@@ -38,7 +38,7 @@ import { Requests } from "./requests.ts";
 import { NO_HOST, shuttingDown } from "./responses.ts";
 import { SnapshotReceiving, SnapshotSending } from "./snapshot_transfer.ts";
 import { SnapshotWork } from "./snapshot_work.ts";
-import { Succession, successorIn } from "./succession.ts";
+import { Succession } from "./succession.ts";
 import type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
 import { TimePassing } from "./time_passing.ts";
 import { wholeMessageOf } from "./unloaded_entries.ts";
@@ -173,6 +173,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#batches.isFull;
   }
 
+  /** Whether the last flush applied for so long that all sockets and timers should come before the next batch. */
+  get needsRest(): boolean {
+    return this.#pace.needsRest;
+  }
+
   /** Whether there is something for {@linkcode Replica.work} to do. */
   get hasWork(): boolean {
     return this.#snapshots.isUnderWay;
@@ -211,7 +216,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** A peer's message, and what it says of itself. The node has checked its cluster and its sender. */
   receive(from: NodeId, message: PeerMessage, { life, wallMs, level }: Speaker = {}): void {
     this.#raft.step({ kind: "message", from, life, wallMs, level, message });
-    if (message.type === "AppendEntriesRequest") this.#backlog?.noteLeaderCommit(message.leaderCommit);
+    this.#backlog?.noteMessage(from, message, this.#raft.view());
   }
 
   /**
@@ -266,19 +271,20 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /**
    * Does all that follows from what was taken in since the last call. Whatever came together is written with one
-   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for.
+   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for. While it
+   * `isResting`, it applies nothing.
    * Throws what the log throws: then this replica has promised nothing that it cannot keep, and must go.
    */
-  flush(): void {
+  flush(isResting = false): void {
     this.#maybeLetAnotherLead();
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
+    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex, isResting);
     while (this.#perform() && this.#mayGoOn());
     this.#pace.endFlush(this.#raft.commitIndex);
-    if (this.#store.lastApplied < this.#raft.commitIndex) this.#backlog ??= new Backlog(this.#store);
-    else this.#backlog = undefined;
+    const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
+    this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#receiving.endUpTo(this.#store.lastApplied);
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
@@ -301,9 +307,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** A leader without room is of little use. */
   #maybeLetAnotherLead(): void {
     const isFull = this.#batches.isFull || this.#snapshots.isStuck;
-    const attempt = this.#succession.attempt(isFull, this.#raft.isLeader, this.#nowMs);
-    if (attempt === undefined) return;
-    const successor = successorIn(this.#raft.view(), attempt, this.#options.raft.electionTimeoutMs.max);
+    const successor = this.#succession.next(isFull, this.#raft, this.#nowMs);
     if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
   }
 
@@ -341,7 +345,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** Sends what may be sent, and queues what must become durable. */
   #begin(mayApply = true): Ready {
-    const ready = this.#raft.ready(mayApply ? 1 : 0); // one batch at a time: each may take milliseconds
+    // One batch at a time: each may take milliseconds.
+    const ready = this.#raft.ready(mayApply && !this.#pace.isResting ? 1 : 0);
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);
@@ -402,23 +407,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#snapshots.need(upTo);
   };
 
-  #storeChunk({ from, request }: ChunkToStore): void {
-    const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };
-    const stored = (nextOffset: number) =>
-      this.#raft.step({ kind: "chunkStored", from, lastIncludedIndex: position.index, nextOffset });
-    // Overtaken by what was installed or applied in the same turn.
-    if (position.index <= this.#store.lastApplied) return stored(request.totalBytes);
-    const keepsLog = () => this.#raft.view().log.termAt(position.index) === position.term;
-    const result = this.#receiving.store(request, this.#snapshots, keepsLog);
-    switch (result.kind) {
-      case "stored":
-        return stored(result.nextOffset);
-      case "refused":
-        // Not answered: the leader tries again after a while, and not as fast as the network goes.
-        return this.#output.tell({ kind: "snapshotRefused", from, reason: result.reason });
-      case "installed":
-        return this.#install(from, position, keepsLog());
-    }
+  #storeChunk(chunk: ChunkToStore): void {
+    const whole = this.#receiving.handle(chunk, this.#raft, this.#snapshots, this.#output);
+    if (whole !== undefined) this.#install(chunk.from, whole.position, whole.keepsLog);
   }
 
   #install(from: NodeId, position: LogPosition, keepsLog: boolean): void {

@@ -6,7 +6,7 @@
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../packraft/mod.ts";
 import { lastAppliedIn } from "../machine/mod.ts";
-import type { ChunkToSend, RaftServer, RaftView } from "../raft/mod.ts";
+import type { ChunkToSend, ChunkToStore, LogPosition, RaftServer, RaftView } from "../raft/mod.ts";
 import type {
   DurableStorage,
   RestorableState,
@@ -134,6 +134,33 @@ export class SnapshotReceiving {
     return refused === undefined || refused.index <= lastApplied
       ? []
       : [`it could not take the snapshot that it is sent: ${refused.reason}`];
+  }
+
+  /** Keeps a piece, and tells the server what is wanted next. After the last one, returns where `state` is now. */
+  handle(
+    { from, request }: ChunkToStore,
+    raft: RaftServer,
+    state: RestorableState,
+    output: Pick<ReplicaOutput<unknown>, "tell">,
+  ): { position: LogPosition; keepsLog: boolean } | undefined {
+    const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };
+    const keepsLog = () => raft.view().log.termAt(position.index) === position.term;
+    // It may be overtaken by what was installed or applied in the same turn.
+    const result: ChunkResult = position.index <= raft.view().lastApplied
+      ? { kind: "stored", nextOffset: request.totalBytes }
+      : this.store(request, state, keepsLog);
+    if (result.kind === "installed") return { position, keepsLog: keepsLog() };
+    if (result.kind === "stored") {
+      raft.step({
+        kind: "chunkStored",
+        from,
+        lastIncludedIndex: position.index,
+        nextOffset: result.nextOffset,
+      });
+    } else {
+      // Not answered: the leader tries again after a while, and not as fast as the network goes.
+      output.tell({ kind: "snapshotRefused", from, reason: result.reason });
+    }
   }
 
   /**

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { NodeId, RaftView } from "../raft/mod.ts";
+import { memberOf, type NodeId, preferKeptUp, type RaftServer, type RaftView } from "../raft/mod.ts";
 
 /** A shortage that passes is not worth an election. */
 const FIRST_AFTER_MS = 1_000;
@@ -17,31 +17,26 @@ export class Succession {
   #attempts = 0;
 
   /**
-   * Whether the next attempt is due, and its number. Call it often, with the present facts. While there is room, the
+   * The server to try, if the next attempt is due. Call it often, with the present facts. While there is room, the
    * attempts start over; while another server leads, none is due.
    */
-  attempt(isFull: boolean, isLeader: boolean, nowMs: number): number | undefined {
+  next(isFull: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
     if (!isFull) this.#pauseMs = FIRST_AFTER_MS;
-    if (!isFull || !isLeader) this.#dueMs = undefined;
+    if (!isFull || !raft.isLeader) this.#dueMs = undefined;
     else this.#dueMs ??= nowMs + this.#pauseMs;
     if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
     this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS);
     this.#dueMs = nowMs + this.#pauseMs;
-    return this.#attempts++;
+    return successorIn(raft.view(), this.#attempts++);
   }
 }
 
-/**
- * The voters that answer a leader take turns, because they may have no room either. A voter that was silent for longer
- * gets none.
- */
-export function successorIn(
-  { progress, configuration, nowMs }: RaftView,
-  attempt: number,
-  silentMs: number,
-): NodeId | undefined {
-  const able = configuration.members.filter(({ id, role }) =>
-    role === "voter" && nowMs - (progress?.get(id)?.heardMs ?? -Infinity) <= silentMs
+/** The voters that answer a leader take turns, because they may have no room either. */
+function successorIn(view: RaftView, attempt: number): NodeId | undefined {
+  const sinceMs = view.nowMs - view.electionTimeoutMs;
+  const heard = [...view.progress ?? []].filter(([node, { heardMs }]) =>
+    memberOf(view.configuration, node)?.role === "voter" && heardMs >= sinceMs
   );
-  return able[attempt % able.length]?.id;
+  const able = preferKeptUp(heard, sinceMs);
+  return able[attempt % able.length]?.[0];
 }

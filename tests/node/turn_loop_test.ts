@@ -8,8 +8,10 @@ import { TurnWatch } from "../../src/node/turn_watch.ts";
 /** A loop whose clock and timers go when they are told to, around a replica that writes down its calls. */
 class Fixture {
   readonly calls: string[] = [];
-  readonly timers: { readonly delayMs: number; readonly run: () => void }[] = [];
+  timers: { readonly delayMs: number; readonly run: () => void }[] = [];
   readonly loop: TurnLoop;
+  /** Whether the replica has slow entries to apply. */
+  isBehind = false;
   readonly #soon: (() => void)[] = [];
   #nowMs = 0;
 
@@ -21,7 +23,11 @@ class Fixture {
         now,
         steadyNow: now,
         wallNow: now,
-        after: (delayMs, run) => (this.timers.push({ delayMs, run }), () => {}),
+        after: (delayMs, run) => {
+          const timer = { delayMs, run };
+          this.timers.push(timer);
+          return () => this.timers = this.timers.filter((other) => other !== timer);
+        },
         soon: (run) => this.#soon.push(run),
       },
       clock: { exactNow: now },
@@ -29,15 +35,20 @@ class Fixture {
       watch: new TurnWatch(new TroubleLog(() => {}, now), now),
       fail: (error) => this.calls.push(`${error}`),
     });
-    this.loop.begin({
+    const replica = {
       advance: () => this.calls.push("advance"),
-      flush: () => this.calls.push("flush"),
+      flush: (isResting?: boolean) => {
+        this.calls.push(isResting ? "rest" : "flush");
+        replica.needsRest = this.isBehind && !isResting;
+      },
+      needsRest: false,
       nextWakeMs: () => Infinity,
       get hasWork() {
         return slicesMs.length > 0;
       },
       work: () => this.#nowMs += slicesMs.shift() ?? 0,
-    });
+    };
+    this.loop.begin(replica);
     this.endTurn();
     this.calls.length = 0;
   }
@@ -63,4 +74,23 @@ Deno.test("TurnLoop waits after each slice of a snapshot for as long as the slic
     fixture.endTurn();
   }
   assertEquals(delaysMs, [0, 7, 2]);
+});
+
+Deno.test("TurnLoop applies one slow batch between two timers, however many turns come", () => {
+  const fixture = new Fixture();
+  fixture.isBehind = true;
+  for (let round = 0; round < 2; round++) {
+    for (const input of ["a", "b"]) {
+      fixture.loop.handle(input, () => {});
+      fixture.endTurn();
+    }
+    assertEquals(fixture.timers.map(({ delayMs }) => delayMs), [0]);
+    fixture.calls.push("timer");
+    fixture.timers.shift()?.run();
+    fixture.endTurn();
+  }
+  assertEquals(
+    fixture.calls.filter((call) => call !== "advance").join(" "),
+    "flush rest timer flush rest rest timer flush",
+  );
 });

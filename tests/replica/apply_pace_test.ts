@@ -25,7 +25,7 @@ Deno.test("ApplyPace finds what fits into 10 ms, and comes back when the machine
 Deno.test("a node that stays behind keeps its turns short", () => {
   const pace = new ApplyPace();
   for (let turn = 1; turn <= 100; turn++) {
-    pace.beginFlush(turn - 1, 4 * turn);
+    pace.beginFlush(turn - 1, 4 * turn, false);
     pace.note(1, 5);
     assertEquals(pace.mayGoOn(turn, () => true), false);
     pace.endFlush(4 * turn);
@@ -92,6 +92,19 @@ Deno.test("a long turn applies no second batch after its sync, and asks for anot
   fixture.replica.flush();
   assertEquals([fixture.did.includes("sync"), fixture.replica.view().lastApplied], [true, lastApplied + 1]);
   assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true);
+});
+
+Deno.test("a replica needs a rest after a slow batch; meanwhile it sends and syncs, and applies nothing", () => {
+  const fixture = leaderWithBacklog(20);
+  assertEquals(fixture.replica.needsRest, true);
+  fixture.put("w21", 21);
+  fixture.did.length = 0;
+  fixture.replica.flush(true);
+  assertEquals(new Set(fixture.did.map((did) => did.split(" ")[0])), new Set(["send", "append", "sync"]));
+  assertEquals(fixture.replica.needsRest, false, "else steady input would make the rest endless");
+  fixture.msPerCommand = 0;
+  fixture.replica.flush();
+  assertEquals(fixture.replica.needsRest, false, "a quick machine never rests");
 });
 
 const ALL = { space: "", from: new Uint8Array(), before: new Uint8Array() };

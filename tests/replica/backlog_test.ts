@@ -1,5 +1,6 @@
 /** A follower that applies more slowly than its leader writes. */
 import { assert, assertEquals, assertLess } from "@std/assert";
+import { Backlog } from "../../src/replica/backlog.ts";
 import { command, preVoteRequest, voteRequest } from "../raft/messages.ts";
 import { Fixture } from "./fixture.ts";
 import { appendRequest } from "./options.ts";
@@ -76,6 +77,30 @@ Deno.test("a slow follower that is needed acknowledges within 100 ms, until it h
   assertLess(follower.backlog, 192 + 3 * WINDOW);
 });
 
+/** How many MiB a backlog has when a write first waits for more than 100 ms, while node 2 leads in term 1. */
+function limitWith(stateMebibytes: number, commits?: { from: number; term: number }): number {
+  const backlog = new Backlog({ approximateBytes: stateMebibytes * MEBIBYTE.length });
+  let count = 0;
+  while (!backlog.comesFirst) {
+    backlog.noteReceived([{ ...command(++count, 1), data: MEBIBYTE }]);
+    backlog.noteWritten();
+    backlog.noteApplied([], 250);
+    if (commits === undefined) continue;
+    const request = appendRequest({ term: commits.term, leaderCommit: count });
+    backlog.noteMessage(commits.from, request, { leader: 2, currentTerm: 1 });
+  }
+  return count;
+}
+
+Deno.test("the limits of a backlog grow with the state", () => {
+  assertEquals([limitWith(0), limitWith(100)], [192, 392]);
+  assertEquals([0, 100].map((size) => limitWith(size, { from: 2, term: 1 })), [32, 132]);
+});
+
+Deno.test("only the commits of the present leader show that a follower is not needed", () => {
+  assertEquals([limitWith(0, { from: 3, term: 1 }), limitWith(0, { from: 2, term: 0 })], [192, 192]);
+});
+
 Deno.test("a follower that works off a backlog acknowledges single writes at once", () => {
   const follower = withUnwrittenEntries();
   follower.feed(10, "with it", 1);
@@ -130,4 +155,14 @@ Deno.test("a follower whose turns are longer than a heartbeat notices that its l
   for (let turn = 0; turn < 8; turn++) follower.standStill(0);
   const answer = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
   assertEquals([answer?.type === "PreVoteResponse" && answer.refusal, follower.backlog > 0], ["none", true]);
+});
+
+Deno.test("a pre-vote that is granted does not wait for a backlog: the entries before it are written", () => {
+  const follower = withUnwrittenEntries();
+  const { replica, sentUpTo } = follower;
+  for (let nowMs = 5; nowMs <= 55; nowMs += 5) replica.advance(nowMs);
+  assertLess(replica.view().log.durableIndex, sentUpTo);
+  const answer = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
+  assertEquals(answer?.type === "PreVoteResponse" && answer.refusal, "none");
+  assertEquals(replica.view().log.durableIndex, sentUpTo);
 });

@@ -3,7 +3,7 @@ import { Fixture } from "./fixture.ts";
 import { acknowledgement } from "./options.ts";
 
 /** A leader whose disk is full, with a write on it that the others have; `heard` answer its heartbeats. */
-function transfersOf(heard: readonly number[], ms: number): number[] {
+function transfersOf(heard: readonly number[], ms: number, keptUp?: number): number[] {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   fixture.diskIsFull = true;
@@ -11,7 +11,11 @@ function transfersOf(heard: readonly number[], ms: number): number[] {
   fixture.replica.flush();
   const successors: number[] = [];
   for (let passedMs = 0; passedMs < ms; passedMs += 10) {
-    for (const from of heard) fixture.receive(from, acknowledgement(1, 2, { readRound: 1 }));
+    const { lastApplied: hashIndex, digest: stateHash } = fixture.replica.store;
+    for (const from of heard) {
+      const hash = from === keptUp ? { hashIndex, stateHash } : {};
+      fixture.receive(from, acknowledgement(1, 2, { readRound: 1, ...hash }));
+    }
     fixture.wait(10);
     for (const event of fixture.events.splice(0)) {
       if (event.kind === "transferBegun") successors.push(event.to);
@@ -28,4 +32,8 @@ Deno.test("a leader without room lets others lead, each in turn, and ever more r
 
 Deno.test("a leader without room hands over only to a node that answers it", () => {
   assertEquals(transfersOf([3], 8_000), [3, 3, 3]);
+});
+
+Deno.test("a leader without room passes over a node with a backlog", () => {
+  assertEquals(transfersOf([2, 3], 8_000, 3), [3, 3, 3]);
 });
