@@ -79,14 +79,9 @@ const TIMED = [
   "tests/end_to_end/rolling_restart_test.ts",
 ];
 /** They start nodes, or watch clocks and sockets: most of their time they wait. */
-const WAITING_FOLDERS = [
-  "tests/cli",
-  "tests/fixtures",
-  "tests/gateways",
-  "tests/node",
-  "tests/packaging",
-  "tests/platform",
-];
+const WAITING_FOLDERS = ["tests/node", "tests/gateways", "tests/platform"];
+/** They wait too, and each file gets a process: the program changes the one that it runs in. */
+const PROGRAM_FOLDERS = ["tests/cli", "tests/fixtures", "tests/packaging"];
 
 interface Stage {
   readonly name: string;
@@ -94,7 +89,7 @@ interface Stage {
   readonly lanes: number;
 }
 
-/** Tests that only compute run folder by folder. Those that wait run side by side, each file in a process of its own. */
+/** First the tests that only compute, then those that wait. */
 const STAGES: readonly Stage[] = [
   {
     name: "the parts",
@@ -121,8 +116,12 @@ const STAGES: readonly Stage[] = [
       ...(IS_ALL
         ? [{ name: "types", args: ["task", "check"], limitMs: FOLDERS_LIMIT_MS }, ...withoutPermissions()]
         : []),
+      ...WAITING_FOLDERS.map((folder) => ({
+        ...groupJob(folder, testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
+        limitMs: FILE_LIMIT_MS,
+      })),
       ...largestFirst([
-        ...WAITING_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
+        ...PROGRAM_FOLDERS.flatMap((folder) => testsIn(folder, IS_ALL ? [] : LONG_WAITS)),
         ...(IS_ALL
           ? [...testsIn("tests/browser"), ...testsIn("tests/end_to_end"), ...testsIn("tests/chaos")].filter((
             path,
@@ -222,7 +221,14 @@ function largestFirst(paths: readonly string[]): string[] {
 }
 
 function computingFolders(): string[] {
-  const others = ["tests/browser", "tests/end_to_end", "tests/chaos", "tests/sim", ...WAITING_FOLDERS];
+  const others = [
+    "tests/browser",
+    "tests/end_to_end",
+    "tests/chaos",
+    "tests/sim",
+    ...WAITING_FOLDERS,
+    ...PROGRAM_FOLDERS,
+  ];
   return [...Deno.readDirSync("tests")].map(({ name }) => `tests/${name}`)
     .filter((path) => !others.includes(path)).sort();
 }
