@@ -19,7 +19,7 @@ const HOLD_MS = 1_000;
 const REST_MS = 300;
 const LIMIT_MS = 120_000;
 
-/** What is done to the node, again and again, until there are enough reads. */
+/** What is done to the node, again and again, until there are enough reads and writes. */
 const TROUBLES: Record<string, (cluster: TestCluster, node: number) => Promise<void>> = {
   "follower that is stopped": stopped,
   "follower that hears and is heard late": (cluster, node) =>
@@ -69,7 +69,8 @@ for (const [name, trouble] of Object.entries(TROUBLES)) {
         () => reader.answers.some(({ ageMs }) => ageMs !== undefined),
       );
       const endMs = performance.now() + LIMIT_MS;
-      while (reader.answers.length < READS && performance.now() < endMs) await trouble(cluster, node.id);
+      const isEnough = () => reader.answers.length >= READS && writer.count > 10;
+      while (!isEnough() && performance.now() < endMs) await trouble(cluster, node.id);
       await eventually("an age of less than the trouble", LIMIT_MS, () => isYoung(reader.answers.at(-1)));
       await reader.stop();
       await writer.stop();
