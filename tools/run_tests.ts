@@ -53,18 +53,21 @@ const LONG_WAITS = [
   "peer_link_test.ts",
   "store_commands_test.ts",
 ];
-/** The classroom is one-shot in any case; the others are not about messages between nodes. */
+/** The classroom is one-shot in any case; the others are not about messages between nodes, or ignore the setting. */
 const NOT_ONE_SHOT = [
   "alerts_test.ts",
   "ancestors_test.ts",
   "classroom_demo_test.ts",
   "classroom_test.ts",
+  "counter_test.ts",
   "http_memory_test.ts",
   "kv_connect_test.ts",
   "library_test.ts",
   "locks_test.ts",
+  "memory_test.ts",
   "open_kv_test.ts",
   "readme_test.ts",
+  "tls_rolling_test.ts",
   "tour_test.ts",
   "typed_tls_test.ts",
   "watches_test.ts",
