@@ -1,5 +1,6 @@
 /**
- * drafty, with a timer beside it that tells whenever the event loop stood still for more than 10 ms.
+ * drafty, with a probe beside it that tells whenever the event loop stood still for more than 10 ms. The probe waits
+ * for a timer and for a socket in turns: either can starve while the other is served.
  *
  * It tells two times. By the clock, a loop also stands still while the disk syncs or another process has the core. The
  * processor time of its thread shows what the node itself did meanwhile. Linux only, and it needs `--allow-all`.
@@ -12,7 +13,7 @@ import { main } from "../src/cli/main.ts";
 export const LONG_MS = 10;
 const LINE = /^stood still at (\d+) for ([\d.]+) ms, and worked for ([\d.]+) ms$/;
 
-/** A time in which no timer rang. */
+/** A time in which no timer rang, or no socket was asked for. */
 export interface Standstill {
   readonly tookMs: number;
   readonly workedMs: number;
@@ -26,6 +27,21 @@ export function standstillsIn(lines: readonly string[], fromMs: number, upToMs: 
   });
 }
 
+/** Calls `served` whenever the loop has got to the probe. */
+async function beginProbe(served: () => void): Promise<void> {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const [near, far] = await Promise.all([Deno.connect({ port: listener.addr.port }), listener.accept()]);
+  near.setNoDelay(true);
+  const bytes = new Uint8Array(2);
+  const probe = async () => {
+    served();
+    await Promise.all([far.read(bytes), near.write(bytes.subarray(1))]);
+    served();
+    setTimeout(probe, 1);
+  };
+  setTimeout(probe, 1);
+}
+
 export async function runWatched(): Promise<never> {
   // Its first number is the processor time of this thread in ns. `process.threadCpuUsage()` counts in steps of 10 ms.
   const file = Deno.openSync("/proc/thread-self/schedstat");
@@ -36,7 +52,7 @@ export async function runWatched(): Promise<never> {
     return { nowMs: performance.now(), workedMs: parseInt(decoder.decode(bytes)) / 1e6 };
   };
   let before = look();
-  setInterval(() => {
+  await beginProbe(() => {
     const now = look();
     const [tookMs, workedMs] = [now.nowMs - before.nowMs, now.workedMs - before.workedMs];
     before = now;
@@ -44,7 +60,7 @@ export async function runWatched(): Promise<never> {
     console.log(
       `stood still at ${Date.now()} for ${tookMs.toFixed(1)} ms, and worked for ${workedMs.toFixed(1)} ms`,
     );
-  }, 1);
+  });
   Deno.exit(await main(Deno.args, processIo()));
 }
 

@@ -6,6 +6,7 @@
 import type { Traffic } from "../../metrics/mod.ts";
 import type { AcceptFailure, ByteStream, Port } from "../../node/platform.ts";
 import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
+import { after } from "./timers.ts";
 
 /** The codes for a lack of descriptors or memory. An immediate retry would fail immediately. */
 const SHORTAGE_CODES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
@@ -90,5 +91,5 @@ function failureOf(error: unknown): AcceptFailure {
 }
 
 function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  return new Promise((resolve) => after(ms, resolve));
 }

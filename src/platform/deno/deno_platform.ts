@@ -9,6 +9,7 @@ import { connectTo, type Open } from "./connecting.ts";
 import { DenoFileSystem } from "./deno_file_system.ts";
 import { HostNames, systemLookup } from "./host_names.ts";
 import { SteadyClock } from "./steady_clock.ts";
+import { after } from "./timers.ts";
 
 const SETTLED = Promise.resolve();
 
@@ -46,8 +47,7 @@ export class DenoPlatform implements Platform {
   }
 
   after(delayMs: number, run: () => void): () => void {
-    const timer = setTimeout(run, delayMs);
-    return () => clearTimeout(timer);
+    return after(delayMs, run);
   }
 
   soon(run: () => void): void {

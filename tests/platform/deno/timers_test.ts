@@ -1,0 +1,66 @@
+import { assertEquals, assertGreater } from "@std/assert";
+import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
+import { HOST, testOnLoopback } from "../../node/loopback.ts";
+
+const platform = new DenoPlatform();
+
+function work(ms: number): void {
+  for (const untilMs = performance.now() + ms; performance.now() < untilMs;);
+}
+
+function nextTimer(): Promise<void> {
+  return new Promise((resolve) => platform.after(0, resolve));
+}
+
+/** An operation that ends keeps Deno's loop awake, as each connection of a crowd does. */
+function endOperation(): void {
+  using listener = Deno.listen({ hostname: HOST, port: 0 });
+  listener.accept().catch(() => {});
+}
+
+testOnLoopback("a socket is read between slices of work, though some timer is always due", async () => {
+  using listener = Deno.listen({ hostname: HOST, port: 0 });
+  using near = await Deno.connect({ hostname: HOST, port: listener.addr.port });
+  using far = await listener.accept();
+  near.setNoDelay(true);
+  const workInSlices = async () => {
+    for (let slice = 0; slice < 30; slice++) {
+      await nextTimer();
+      void near.write(Uint8Array.of(slice));
+      endOperation();
+      work(4);
+    }
+  };
+  const ended = Promise.all([workInSlices(), workInSlices()]).then(() => near.closeWrite());
+  let readCount = 0;
+  while (await far.read(new Uint8Array(100)) !== null) readCount++;
+  await ended;
+  assertGreater(readCount, 6); // nearly 60 on a calm machine
+});
+
+Deno.test("timers that wait behind long work keep their order, and can still be cancelled", async () => {
+  const rings: string[] = [];
+  platform.after(0, () => work(4));
+  platform.after(0, () => {
+    rings.push("second");
+    platform.soon(() => rings.push("its flush"));
+    cancel();
+  });
+  const cancel = platform.after(0, () => rings.push("third"));
+  platform.after(0, () => rings.push("fourth"));
+  await nextTimer();
+  assertEquals(rings, ["second", "its flush", "fourth"]);
+});
+
+Deno.test("a timer that throws is reported, and the next one rings", async () => {
+  const errors: string[] = [];
+  addEventListener("error", (event) => {
+    event.preventDefault();
+    errors.push(event.error.message);
+  }, { once: true });
+  platform.after(0, () => {
+    throw new Error("a bug");
+  });
+  await nextTimer();
+  assertEquals(errors, ["a bug"]);
+});
