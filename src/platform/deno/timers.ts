@@ -10,12 +10,16 @@
  *
  * @module
  */
-import { setImmediate } from "node:timers";
+// Not the global ones: a test may fake those and drop their timers, and the line would wait for ever.
+import { setImmediate, setTimeout as setRealTimeout } from "node:timers";
 
 /** The line waits after this much work. That takes about 2 ms, in which sockets are served. */
 const MAX_WORK_MS = 3;
+/** A timer that has stood in line for so long waits for no further pause. In a busy program each pause is long. */
+const MAX_WAIT_MS = 20;
 
-const line = new Set<{ readonly run: () => void }>();
+/** The timers that are due, and since when. */
+const line = new Map<{ readonly run: () => void }, number>();
 let isRinging = false;
 let workedMs = 0;
 
@@ -23,7 +27,7 @@ let workedMs = 0;
 export function after(delayMs: number, run: () => void): () => void {
   const timer = { run };
   const id = setTimeout(() => {
-    line.add(timer);
+    line.set(timer, performance.now());
     if (!isRinging) void ringAll();
   }, delayMs);
   return () => {
@@ -41,13 +45,15 @@ async function ringAll(): Promise<void> {
     workedMs += performance.now() - beganMs;
     if (workedMs < MAX_WORK_MS) continue;
     workedMs = 0;
-    await new Promise((resolve) => setTimeout(resolve, 0));
+    await new Promise((resolve) => setRealTimeout(resolve, 0));
   }
   isRinging = false;
 }
 
 async function ringUntil(endMs: number): Promise<void> {
-  for (const timer of line) {
+  let nowMs = -Infinity; // the first one rings in any case
+  for (const [timer, sinceMs] of line) {
+    if (nowMs >= endMs && nowMs - sinceMs < MAX_WAIT_MS) return;
     line.delete(timer);
     try {
       timer.run();
@@ -55,6 +61,6 @@ async function ringUntil(endMs: number): Promise<void> {
       reportError(error); // as from any timer; the others must still ring
     }
     await undefined; // its turn is flushed first
-    if (performance.now() >= endMs) return;
+    nowMs = performance.now();
   }
 }

@@ -1,4 +1,4 @@
-import { assertEquals, assertGreater } from "@std/assert";
+import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 
@@ -63,4 +63,24 @@ Deno.test("a timer that throws is reported, and the next one rings", async () =>
   });
   await nextTimer();
   assertEquals(errors, ["a bug"]);
+});
+
+Deno.test("beside a busy program, a long line of timers does not wait for it again and again", async () => {
+  let sliceCount = 0;
+  for (let i = 0; i < 20; i++) platform.after(0, () => work(3));
+  const last = nextTimer();
+  const program = setInterval(() => (sliceCount++, work(20)), 1);
+  await last;
+  clearInterval(program);
+  assertLess(sliceCount, 10);
+});
+
+Deno.test("timers still ring after a test has faked setTimeout for a while", async () => {
+  const real = setTimeout;
+  await nextTimer();
+  work(4);
+  Object.assign(globalThis, { setTimeout: () => 0 });
+  await new Promise((resolve) => real(resolve, 10));
+  Object.assign(globalThis, { setTimeout: real });
+  assertEquals(await new Promise((resolve) => platform.after(0, () => resolve("rang"))), "rang");
 });
