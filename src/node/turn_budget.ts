@@ -97,7 +97,7 @@ export class TurnBudget {
     if (this.#isRenewalDue || (this.#bytes < this.#maxBytes / 2 && this.#workedMs < MAX_WORK_MS / 2)) return;
     this.#isRenewalDue = true;
     // This must be a timer and no task of the same turn: the event loop looks at its sockets only when it comes to
-    // rest.
+    // rest (`src/platform/deno/timers.ts`).
     this.#timers.after(this.#pauseMs, this.#renew);
   }
 

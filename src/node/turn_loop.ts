@@ -2,7 +2,7 @@
  * Runs the turns of a node. A turn takes in everything that has arrived, and then flushes it together with one sync. So
  * the busier a node is, the more writes share a sync.
  *
- * Turns can follow each other without a look at the other sockets. So after a turn that applied for long, the state
+ * Turns can follow each other without a look at the other sockets. So after a batch that took too long, the state
  * machine rests until a new timer has rung. Meanwhile turns only write, send and answer.
  *
  * @module
@@ -16,7 +16,7 @@ import type { TurnWatch } from "./turn_watch.ts";
 
 export type LoopedReplica = Pick<
   Replica<unknown>,
-  "advance" | "flush" | "needsRest" | "nextWakeMs" | "hasWork" | "work"
+  "advance" | "flush" | "needsRest" | "isResting" | "nextWakeMs" | "hasWork" | "work"
 >;
 
 export interface TurnLoopOptions {
@@ -37,7 +37,6 @@ export class TurnLoop {
   /** The time of day when it began. */
   wallMs = 0;
   #isFlushDue = false;
-  #isResting = false;
   /** Cancels the next slice of work that is not urgent; undefined if none waits. */
   #cancelWork: (() => void) | undefined;
   #workTookMs = 0;
@@ -47,7 +46,7 @@ export class TurnLoop {
     this.#options = options;
     this.#turnNumber = options.luids.nextNumber("turn");
     this.#alarm = new Alarm(() => {
-      this.#isResting = false;
+      if (this.#replica !== undefined) this.#replica.isResting = false;
       this.wake();
     }, options.platform);
   }
@@ -109,10 +108,10 @@ export class TurnLoop {
     this.#isFlushDue = false;
     if (this.#hasEnded || replica === undefined) return;
     try {
-      replica.flush(this.#isResting);
-      this.#isResting ||= replica.needsRest;
+      replica.flush();
+      replica.isResting ||= replica.needsRest;
       // The earliest deadline makes a new timer. The old one may be overdue, and ring before any socket is read.
-      this.#alarm.setBy(this.#isResting ? -Infinity : replica.nextWakeMs());
+      this.#alarm.setBy(replica.isResting ? -Infinity : replica.nextWakeMs());
       this.#scheduleWork(replica);
       this.#options.watch.end(this.#nameTurn);
     } catch (error) {

@@ -10,6 +10,8 @@
 import { MAX_COMMITTED } from "../raft/mod.ts";
 
 const AIMED_MS = 10;
+/** A batch that took this long is followed by a rest. After every full batch, rests would cost a seventh of the writes. */
+const OVERLONG_MS = 1.5 * AIMED_MS;
 /** The count changes by these factors at most. One slow go may have been a pause of the process. */
 const MOST_SHRINKING = 8;
 const MOST_GROWTH = 2;
@@ -26,7 +28,7 @@ export class ApplyPace {
   #goUpTo = 0;
   #flushUpTo = 0;
   #appliedMs = 0;
-  #isResting = false;
+  #needsRest = false;
 
   /** @param maxCount what a quick machine gets */
   constructor(maxCount = MAX_COMMITTED) {
@@ -38,22 +40,17 @@ export class ApplyPace {
     return this.#count;
   }
 
-  /** Whether the present flush applies nothing. */
-  get isResting(): boolean {
-    return this.#isResting;
-  }
-
   get needsRest(): boolean {
-    return this.#appliedMs >= LEAST_MS;
+    return this.#needsRest;
   }
 
-  beginFlush(lastApplied: number, commitIndex: number, isResting: boolean): void {
-    this.#isResting = isResting;
+  beginFlush(lastApplied: number, commitIndex: number): void {
     // At least as many as have come: behind a slow disk few turns bring many, and the state would lag ever more.
     const newCount = Math.max(0, commitIndex - this.#flushedCommitIndex);
     this.#goUpTo = lastApplied + this.#count;
     this.#flushUpTo = lastApplied + newCount + MAX_APPLIED_PER_FLUSH;
     this.#appliedMs = 0;
+    this.#needsRest = false;
   }
 
   /** Whether the present flush applies another batch. */
@@ -63,12 +60,13 @@ export class ApplyPace {
   }
 
   endFlush(commitIndex: number): void {
-    if (!this.#isResting) this.#flushedCommitIndex = commitIndex;
+    this.#flushedCommitIndex = commitIndex;
   }
 
   /** The machine has carried out `count` commands. Retries do not count: they are quick, and come after each election. */
   note(count: number, tookMs: number): void {
     this.#appliedMs += tookMs;
+    this.#needsRest ||= tookMs > OVERLONG_MS;
     if (count === 0) return;
     const fitting = Math.max(count * AIMED_MS / tookMs, this.#count / MOST_SHRINKING, 1);
     this.#count = Math.floor(Math.min(fitting, this.#count * MOST_GROWTH, this.#maxCount));

@@ -49,6 +49,8 @@ import type { WaitingRequest } from "./waiting_writes.ts";
  * with the answer, and never looks at it.
  */
 export class Replica<Asker = string, State extends ReplicatedState = ReplicatedState> {
+  /** While this is set, a flush applies nothing. */
+  isResting = false;
   readonly #options: ReplicaOptions<State>;
   readonly #output: ReplicaOutput<Asker>;
   readonly #raft: RaftServer;
@@ -173,7 +175,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#batches.isFull;
   }
 
-  /** Whether the last flush applied for so long that all sockets and timers should come before the next batch. */
+  /** Whether a batch of the last flush took so long that all sockets and timers should come before the next. */
   get needsRest(): boolean {
     return this.#pace.needsRest;
   }
@@ -271,18 +273,17 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /**
    * Does all that follows from what was taken in since the last call. Whatever came together is written with one
-   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for. While it
-   * `isResting`, it applies nothing.
+   * sync. After very many entries, it leaves the rest to the next call, which `nextWakeMs` asks for.
    * Throws what the log throws: then this replica has promised nothing that it cannot keep, and must go.
    */
-  flush(isResting = false): void {
+  flush(): void {
     this.#maybeLetAnotherLead();
     this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
-    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex, isResting);
+    this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
     while (this.#perform() && this.#mayGoOn());
-    this.#pace.endFlush(this.#raft.commitIndex);
+    if (!this.isResting) this.#pace.endFlush(this.#raft.commitIndex);
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#receiving.endUpTo(this.#store.lastApplied);
@@ -346,7 +347,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   /** Sends what may be sent, and queues what must become durable. */
   #begin(mayApply = true): Ready {
     // One batch at a time: each may take milliseconds.
-    const ready = this.#raft.ready(mayApply && !this.#pace.isResting ? 1 : 0);
+    const ready = this.#raft.ready(mayApply && !this.isResting ? 1 : 0);
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) {
       const message = wholeMessageOf(outgoing, this.#raft, this.#options.storage, this.#replaceEntries);

@@ -102,8 +102,8 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     this.#ask(asker, request);
   }
 
-  override flush(isResting?: boolean): void {
-    super.flush(isResting);
+  override flush(): void {
+    super.flush();
     const view = this.view();
     this.#maybeShow(view);
     if (this.isDiskFull) this.#answers.forgive();

@@ -37,11 +37,12 @@ class Fixture {
     });
     const replica = {
       advance: () => this.calls.push("advance"),
-      flush: (isResting?: boolean) => {
-        this.calls.push(isResting ? "rest" : "flush");
-        replica.needsRest = this.isBehind && !isResting;
+      flush: () => {
+        this.calls.push(replica.isResting ? "rest" : "flush");
+        replica.needsRest = this.isBehind && !replica.isResting;
       },
       needsRest: false,
+      isResting: false,
       nextWakeMs: () => Infinity,
       get hasWork() {
         return slicesMs.length > 0;

@@ -25,7 +25,7 @@ Deno.test("ApplyPace finds what fits into 10 ms, and comes back when the machine
 Deno.test("a node that stays behind keeps its turns short", () => {
   const pace = new ApplyPace();
   for (let turn = 1; turn <= 100; turn++) {
-    pace.beginFlush(turn - 1, 4 * turn, false);
+    pace.beginFlush(turn - 1, 4 * turn);
     pace.note(1, 5);
     assertEquals(pace.mayGoOn(turn, () => true), false);
     pace.endFlush(4 * turn);
@@ -99,12 +99,14 @@ Deno.test("a replica needs a rest after a slow batch; meanwhile it sends and syn
   assertEquals(fixture.replica.needsRest, true);
   fixture.put("w21", 21);
   fixture.did.length = 0;
-  fixture.replica.flush(true);
+  fixture.replica.isResting = true;
+  fixture.replica.flush();
   assertEquals(new Set(fixture.did.map((did) => did.split(" ")[0])), new Set(["send", "append", "sync"]));
   assertEquals(fixture.replica.needsRest, false, "else steady input would make the rest endless");
-  fixture.msPerCommand = 0;
+  fixture.msPerCommand = 10;
+  fixture.replica.isResting = false;
   fixture.replica.flush();
-  assertEquals(fixture.replica.needsRest, false, "a quick machine never rests");
+  assertEquals(fixture.replica.needsRest, false, "a batch of the usual length needs none");
 });
 
 const ALL = { space: "", from: new Uint8Array(), before: new Uint8Array() };
