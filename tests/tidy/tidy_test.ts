@@ -224,6 +224,18 @@ tidyTest("src/raft takes only types from packraft", () => {
   assertEquals(wrong, []);
 });
 
+tidyTest(
+  "Node's modules are loaded when they are needed: the bundler would load them for each command",
+  () => {
+    const wrong = sourceFiles(["packraft", "src"]).flatMap(({ path, text }) =>
+      importStatementsOf(text)
+        .filter((statement) => statement.includes('from "node:') && !statement.startsWith("import type "))
+        .map((statement) => `${path}: ${statement}`)
+    );
+    assertEquals(wrong, []);
+  },
+);
+
 tidyTest("nothing banned is said", () => {
   const wrong: string[] = [];
   for (const { folders, pattern, why } of BANS) {

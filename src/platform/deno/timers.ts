@@ -10,8 +10,6 @@
  *
  * @module
  */
-// Not the global ones: a test may fake those and drop their timers, and the line would wait for ever.
-import { setImmediate, setTimeout as setRealTimeout } from "node:timers";
 
 /** The line waits after this much work. That takes about 2 ms, in which sockets are served. */
 const MAX_WORK_MS = 3;
@@ -22,6 +20,8 @@ const MAX_WAIT_MS = 20;
 const line = new Map<{ readonly run: () => void }, number>();
 let isRinging = false;
 let workedMs = 0;
+/** Not the global ones: a test may fake those and drop their timers, and the line would wait for ever. */
+let realTimers: typeof import("node:timers") | undefined;
 
 /** Calls `run` once, after `delayMs` or later. The returned function cancels that. */
 export function after(delayMs: number, run: () => void): () => void {
@@ -38,14 +38,16 @@ export function after(delayMs: number, run: () => void): () => void {
 
 async function ringAll(): Promise<void> {
   isRinging = true;
+  // Loaded here: a command without a node should not wait for them.
+  const real = realTimers ??= await import("node:timers");
   while (line.size > 0) {
     const beganMs = performance.now();
     await ringUntil(beganMs + MAX_WORK_MS - workedMs);
-    await new Promise((resolve) => setImmediate(resolve)); // what they left to promises counts too
+    await new Promise((resolve) => real.setImmediate(resolve)); // what they left to promises counts too
     workedMs += performance.now() - beganMs;
     if (workedMs < MAX_WORK_MS) continue;
     workedMs = 0;
-    await new Promise((resolve) => setRealTimeout(resolve, 0));
+    await new Promise((resolve) => real.setTimeout(resolve, 0));
   }
   isRinging = false;
 }
