@@ -3,7 +3,8 @@
  *
  * A place for each entry would take much of the memory that this file is meant to save. So places are noted for
  * *stretches*: records that follow each other in one segment, with entries that follow each other in the log. A stretch
- * is read as a whole. An entry that replaces others always begins a new one, and ends the one that it falls into.
+ * is read from its start, or from where the last read ended. An entry that replaces others always begins a new one, and
+ * ends the one that it falls into.
  *
  * Every record is checked again. What is read here gets a new checksum on its way, so nobody else could find its damage.
  *
@@ -28,6 +29,8 @@ interface Stretch {
   /** The entries in it that count. */
   readonly firstIndex: number;
   lastIndex: number;
+  /** The entry at which the last read ended. A follower that gets few entries at a time goes on from there. */
+  bookmark: { readonly index: number; readonly offset: number } | undefined;
 }
 
 export class EntryPlaces {
@@ -46,7 +49,15 @@ export class EntryPlaces {
     while ((this.#stretches.at(-1)?.firstIndex ?? 0) >= entry.index) this.#stretches.pop();
     const before = this.#stretches.at(-1);
     if (before !== undefined) before.lastIndex = Math.min(before.lastIndex, entry.index - 1);
-    this.#stretches.push({ path, format, offset, end, firstIndex: entry.index, lastIndex });
+    this.#stretches.push({
+      path,
+      format,
+      offset,
+      end,
+      firstIndex: entry.index,
+      lastIndex,
+      bookmark: undefined,
+    });
   }
 
   /** Forgets a segment. */
@@ -62,7 +73,7 @@ export class EntryPlaces {
       for (const stretch of this.#stretches) {
         if (next > upTo || stretch.firstIndex > next) break;
         if (stretch.lastIndex < next) continue;
-        for (const entry of entriesIn(fileSystem, stretch)) {
+        for (const entry of entriesIn(fileSystem, stretch, next)) {
           if (lastIndexOf(entry) < next) continue;
           entries.push(entry);
           next = lastIndexOf(entry) + 1;
@@ -77,8 +88,14 @@ export class EntryPlaces {
   }
 }
 
-/** @throws FileSystemError, also for bytes that are not what was written */
-function* entriesIn(fileSystem: FileSystem, { path, format, offset, end }: Stretch): Generator<Entry> {
+/**
+ * The entries of a stretch from index `from` on, and maybe earlier ones.
+ *
+ * @throws FileSystemError, also for bytes that are not what was written
+ */
+function* entriesIn(fileSystem: FileSystem, stretch: Stretch, from: number): Generator<Entry> {
+  const { path, format, end, bookmark } = stretch;
+  const { offset } = bookmark !== undefined && bookmark.index <= from ? bookmark : stretch;
   const bytes = new Uint8Array(end - offset);
   const view = new DataView(bytes.buffer);
   const file = fileSystem.openRead(path);
@@ -99,7 +116,9 @@ function* entriesIn(fileSystem: FileSystem, { path, format, offset, end }: Stret
       );
     }
     if (header.type === RECORD_TYPE.entry) {
-      yield ENTRY.read(new ByteReader(format.readBody(bytes, at, header, offset)));
+      const entry = ENTRY.read(new ByteReader(format.readBody(bytes, at, header, offset)));
+      stretch.bookmark = { index: entry.index, offset: offset + at };
+      yield entry;
     }
     at = next;
   }
