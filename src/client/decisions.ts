@@ -22,7 +22,7 @@ import {
   SessionLostError,
   UnauthenticatedError,
 } from "./errors.ts";
-import { nameOf, type ServerAddress } from "./platform.ts";
+import { isSameServer, nameOf, type ServerAddress } from "./platform.ts";
 
 /** How an attempt ended. */
 export type Attempt =
@@ -83,9 +83,9 @@ export class RequestProgress {
   readonly #isForLeader: boolean;
   readonly #servers: readonly ServerAddress[];
   readonly #random: () => number;
-  readonly #triedSincePause = new Set<string>();
+  #triedSincePause: ServerAddress[] = [];
   /** Servers that belong to another cluster. */
-  readonly #strangers = new Set<string>();
+  readonly #strangers: ServerAddress[] = [];
   #redirectsInARow = 0;
   #busyCount = 0;
   #pauseCount = 0;
@@ -107,7 +107,7 @@ export class RequestProgress {
 
   /** What to do after this attempt at `server`. */
   after(server: ServerAddress, attempt: Attempt): Decision {
-    this.#triedSincePause.add(nameOf(server));
+    this.#triedSincePause.push(server);
     switch (attempt.kind) {
       case "unreachable":
         return this.#next(server);
@@ -140,7 +140,7 @@ export class RequestProgress {
   #redirect(server: ServerAddress, response: ClientResponseOf<"RedirectResponse">): Decision {
     const to = { host: response.host, port: response.clientPort };
     this.#redirectsInARow++;
-    const isCircle = this.#triedSincePause.has(nameOf(to)) || this.#redirectsInARow > MAX_REDIRECTS_IN_A_ROW;
+    const isCircle = isAmong(to, this.#triedSincePause) || this.#redirectsInARow > MAX_REDIRECTS_IN_A_ROW;
     return isCircle ? this.#next(server) : { kind: "try", server: to, leader: response.leader };
   }
 
@@ -185,8 +185,8 @@ export class RequestProgress {
 
   /** Tries the other servers first: one address may have moved to another cluster while the others are right. */
   #afterStranger(server: ServerAddress, message: string): Decision {
-    this.#strangers.add(nameOf(server));
-    if (this.#servers.some((known) => !this.#strangers.has(nameOf(known)))) return this.#next(server);
+    if (!isAmong(server, this.#strangers)) this.#strangers.push(server);
+    if (this.#servers.some((known) => !isAmong(known, this.#strangers))) return this.#next(server);
     return { kind: "fail", error: this.#failure(OtherClusterError, message) };
   }
 
@@ -214,19 +214,19 @@ export class RequestProgress {
   #next(server: ServerAddress): Decision {
     for (let step = 1; step <= this.#servers.length; step++) {
       const candidate = this.#listedAfter(server, step);
-      if (!this.#triedSincePause.has(nameOf(candidate))) return { kind: "try", server: candidate };
+      if (!isAmong(candidate, this.#triedSincePause)) return { kind: "try", server: candidate };
     }
     return this.#pause(this.#listedAfter(server));
   }
 
   #listedAfter(server: ServerAddress, steps = 1): ServerAddress {
-    const place = this.#servers.findIndex((known) => nameOf(known) === nameOf(server));
+    const place = this.#servers.findIndex((known) => isSameServer(known, server));
     return this.#servers[(place + steps) % this.#servers.length] ?? server;
   }
 
   /** Pauses grow up to a limit. Chance keeps many clients from asking at the same moment. */
   #pause(server: ServerAddress): Extract<Decision, { kind: "pause" }> {
-    this.#triedSincePause.clear();
+    this.#triedSincePause = [];
     this.#redirectsInARow = 0;
     const longestMs = Math.min(MIN_PAUSE_MS * 2 ** Math.min(this.#pauseCount++, 8), MAX_PAUSE_MS);
     const lateMs = Math.min(this.#pausedMs * PAUSE_PER_PAUSED, MAX_LATE_PAUSE_MS);
@@ -234,4 +234,8 @@ export class RequestProgress {
     this.#pausedMs += pauseMs;
     return { kind: "pause", pauseMs, server };
   }
+}
+
+function isAmong(server: ServerAddress, servers: readonly ServerAddress[]): boolean {
+  return servers.some((one) => isSameServer(one, server));
 }

@@ -6,7 +6,7 @@
  */
 import type { CallLimits } from "./call_limits.ts";
 import type { EventPlatform } from "./event_platform.ts";
-import { nameOf, type ServerAddress } from "./platform.ts";
+import { isSameServer, type ServerAddress } from "./platform.ts";
 import { Sleepers, type Timers } from "./sleepers.ts";
 
 /** A request that needs the leader. */
@@ -37,7 +37,7 @@ export class LeaderSearch<Request extends Seeker = Seeker> {
 
   /** Notes that a server answered as only a leader does. */
   found(server: ServerAddress): void {
-    if (this.#leader !== undefined && nameOf(this.#leader) === nameOf(server)) return;
+    if (isSameServer(server, this.#leader)) return;
     this.#leader = server;
     this.#scout = this.#onAwaited = undefined;
     this.#sleepers.wakeAll();
@@ -45,7 +45,7 @@ export class LeaderSearch<Request extends Seeker = Seeker> {
 
   /** Notes that a server did not answer as a leader does. */
   lost(server: ServerAddress): void {
-    if (this.#leader !== undefined && nameOf(this.#leader) === nameOf(server)) this.#leader = undefined;
+    if (isSameServer(server, this.#leader)) this.#leader = undefined;
   }
 
   /** Whether a new request should wait, because another one already looks for the leader. */

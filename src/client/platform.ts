@@ -69,3 +69,8 @@ export interface ClientPlatform {
 export function nameOf({ host, port }: ServerAddress): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
+
+/** Whether two addresses have the same name. It makes no strings: each attempt compares a dozen addresses. */
+export function isSameServer(one: ServerAddress, other: ServerAddress | undefined): boolean {
+  return one.port === other?.port && one.host === other.host;
+}

@@ -12,7 +12,7 @@ import { needsLeader, readModeOf } from "./answers.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, isSilence } from "./decisions.ts";
 import type { EventPlatform } from "./event_platform.ts";
-import { nameOf, type ServerAddress } from "./platform.ts";
+import { isSameServer, nameOf, type ServerAddress } from "./platform.ts";
 import type { Servers } from "./servers.ts";
 
 /** How long after its last silence a server is asked whether it is back. */
@@ -70,14 +70,14 @@ export class ServerOrder {
     if ("response" in attempt && attempt.response.type === "RedirectResponse") {
       this.#clues = [{ host: attempt.response.host, port: attempt.response.clientPort }, server];
     } else if (attempt.kind !== "answered") {
-      this.#clues = this.#clues.filter((clue) => nameOf(clue) !== nameOf(server));
+      this.#clues = this.#clues.filter((clue) => !isSameServer(clue, server));
     }
     if (this.#absences.size > 0 && this.#absences.delete(nameOf(server))) this.#findPresent();
   }
 
   noteSilence(server: ServerAddress): void {
+    if (!this.#listed.some((one) => isSameServer(one, server))) return;
     const name = nameOf(server);
-    if (!this.#listed.some((one) => nameOf(one) === name)) return;
     this.#absences.delete(name);
     this.#absences.set(name, { server, pingAtMs: this.#platform.now() + PING_AFTER_MS });
     this.#findPresent();
@@ -105,8 +105,8 @@ export class ServerOrder {
 
   /** The place of the first of these servers that is present; else 0. */
   #placeOf(servers: readonly ServerAddress[]): number {
-    const names = this.#present.map(nameOf);
-    return servers.map((server) => names.indexOf(nameOf(server))).find((place) => place >= 0) ?? 0;
+    const places = servers.map((server) => this.#present.findIndex((one) => isSameServer(one, server)));
+    return places.find((place) => place >= 0) ?? 0;
   }
 
   #maybePing(absence: Absence): void {

@@ -4,7 +4,13 @@
  *
  * @module
  */
-import { type ClientResponse, type Entry, type PeerMessage, singlesOf } from "../../packraft/mod.ts";
+import {
+  ByteArena,
+  type ClientResponse,
+  type Entry,
+  type PeerMessage,
+  singlesOf,
+} from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
 import type { ClientAsker } from "../node/client_listener.ts";
 import type { NodeId, RaftView, Speaker } from "../raft/mod.ts";
@@ -174,27 +180,30 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   }
 }
 
+const REQUEST_BYTES = new ByteArena();
+const own = (bytes: Uint8Array) => REQUEST_BYTES.copy(bytes);
+
 /** A request with its own bytes, because the buffer that it came in is used again. */
 function ownRequest(request: ReplicaRequest): ReplicaRequest {
   switch (request.type) {
     case "PutRequest": {
       const { clientId, key, value } = request;
-      return { ...request, clientId: clientId.slice(), key: key.slice(), value: value.slice() };
+      return { ...request, clientId: own(clientId), key: own(key), value: own(value) };
     }
     case "SubmitRequest":
-      return { ...request, clientId: request.clientId.slice(), command: request.command.slice() };
+      return { ...request, clientId: own(request.clientId), command: own(request.command) };
     case "QueryRequest":
-      return { ...request, question: request.question.slice() };
+      return { ...request, question: own(request.question) };
     case "DeleteRequest":
-      return { ...request, clientId: request.clientId.slice(), key: request.key.slice() };
+      return { ...request, clientId: own(request.clientId), key: own(request.key) };
     case "PutManyRequest":
       return {
         ...request,
-        clientId: request.clientId.slice(),
-        pairs: request.pairs.map(({ key, value }) => ({ key: key.slice(), value: value.slice() })),
+        clientId: own(request.clientId),
+        pairs: request.pairs.map(({ key, value }) => ({ key: own(key), value: own(value) })),
       };
     case "GetRequest":
-      return { ...request, key: request.key.slice() };
+      return { ...request, key: own(request.key) };
     default:
       return request;
   }
