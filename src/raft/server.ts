@@ -244,11 +244,14 @@ export class RaftServer {
     return role.name === "rejoining" ? 0 : Math.min(commitIndex, log.durableIndex);
   }
 
-  /** Whether this follower has durable entries to apply, and would delay only acknowledgements by writing after that. */
+  /**
+   * Whether this follower has durable entries to apply, and would delay only acknowledgements by writing after that.
+   * Never for a write without entries: to delay it saves no memory, and the answer to a repeated append waits for it.
+   */
   get mayWriteLater(): boolean {
-    const { role, handedToApply, outbox } = this.#state;
+    const { role, handedToApply, outbox, log } = this.#state;
     return role.name === "follower" && this.#mayApply && handedToApply < this.durableCommitIndex &&
-      !outbox.isWriteUrgent;
+      log.durableIndex < log.lastIndex && !outbox.isWriteUrgent;
   }
 
   /**

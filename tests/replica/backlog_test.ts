@@ -131,6 +131,22 @@ for (
   });
 }
 
+Deno.test("a write without entries does not wait for a backlog, so a repeated append is answered at once", () => {
+  const follower = withUnwrittenEntries();
+  const { replica } = follower;
+  while (follower.matchIndex < follower.sentUpTo) follower.send(0);
+  // After a second, the follower records what is committed since its last write.
+  follower.leaderCommit = follower.sentUpTo;
+  replica.isResting = true;
+  for (let nowMs = 0; nowMs <= 1_100; nowMs += 5) {
+    replica.advance(nowMs);
+    follower.send(0);
+  }
+  follower.sentUpTo--;
+  follower.send(1);
+  assertEquals(follower.sent.map(({ message }) => message.type), ["AppendEntriesResponse"]);
+});
+
 Deno.test("a follower with a backlog lets one election timeout pass before it stands", () => {
   const follower = stayingBehind();
   follower.feed(30, "without it");
