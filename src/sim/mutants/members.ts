@@ -18,6 +18,16 @@ const CHURN: SettingsOverride = {
   faults: { addMember: 40, removeMember: 40, partition: 40, kill: 15, transfer: 20 },
 };
 
+/** The operator asks for a change at nearly every moment, so also while a new leader is cut off. Writes play no part. */
+const HASTY_CHANGES: SettingsOverride = {
+  ...CHURN,
+  clients: 1,
+  storeClients: 0,
+  thinkMs: 1_000,
+  ambush: 0.6,
+  faults: { ...CHURN.faults, addMember: 200, removeMember: 200, transfer: 60 },
+};
+
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "level-raised-early",
@@ -71,14 +81,14 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
       mayChangeMembers: (commitIndex, _termStartIndex, configurationIndex) =>
         commitIndex >= configurationIndex,
     },
-    settings: CHURN,
+    settings: HASTY_CHANGES,
   },
   {
     name: "changes-while-changing",
     summary: "a leader begins a change of the members before the last one is committed",
     origin: "thesis, 4.1",
     rules: { mayChangeMembers: (commitIndex, termStartIndex) => commitIndex >= termStartIndex },
-    settings: CHURN,
+    settings: HASTY_CHANGES,
   },
   {
     name: "stale-life-counts",
