@@ -5,12 +5,15 @@
  * @module
  */
 import { DenoVersionError, requireDenoVersion } from "../src/platform/deno/deno_version.ts";
+import { build } from "./build.ts";
 import { type Job, type Outcome, runJobs } from "./test_lanes.ts";
 
 const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
 const SEEDS = { DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20") };
+/** For the tests of whole clusters (`tests/chaos/program.ts`). Those of the command line run the source. */
+const BUNDLE = new URL("../build/drafty_for_tests.js", import.meta.url);
 /** The slowest file takes a minute, and the slowest job of many files five. */
 const FILE_LIMIT_MS = 6 * 60_000;
 const FOLDERS_LIMIT_MS = 25 * 60_000;
@@ -29,6 +32,14 @@ const LONG_SIMULATIONS = [
   "shrink_test.ts",
   "sim_command_test.ts",
   "sim_jobs_test.ts",
+  "story_test.ts",
+];
+/** They put bugs back. An engine that has run those is slower for all other seeds, so they share one of their own. */
+const WITH_MUTANTS = [
+  "mutants_test.ts",
+  "scenario_mutants_test.ts",
+  "shrink_test.ts",
+  "sim_command_test.ts",
   "story_test.ts",
 ];
 /** Thousands of broken frames and of crashes, and waits for certificates and for a process. */
@@ -83,6 +94,8 @@ const TIMED = [
 ];
 /** They start nodes, or watch clocks and sockets: most of their time they wait. */
 const WAITING_FOLDERS = ["tests/node", "tests/gateways", "tests/platform"];
+/** No test of these needs a permission. So `test:all` runs them once, without any, and lets none be skipped. */
+const PURE_FOLDERS = ["tests/machine", "tests/packraft", "tests/raft", "tests/storage", "tests/testing"];
 /** They wait too, and each file gets a process: the program changes the one that it runs in. */
 const PROGRAM_FOLDERS = ["tests/cli", "tests/fixtures", "tests/packaging"];
 
@@ -99,7 +112,9 @@ const STAGES: readonly Stage[] = [
     jobs: [
       ...(IS_ALL ? [] : [groupJob("tests/sim", testsIn("tests/sim", LONG_SIMULATIONS), SEEDS)]),
       ...computingFolders().map((folder) =>
-        groupJob(folder, testsIn(folder).filter((path) => IS_ALL || !LONG_PARTS.includes(path)))
+        IS_ALL && PURE_FOLDERS.includes(folder)
+          ? pureJob(folder)
+          : groupJob(folder, testsIn(folder).filter((path) => IS_ALL || !LONG_PARTS.includes(path)))
       ),
       testJob("the examples in comments", ["--doc", "packraft", "src"]),
     ],
@@ -109,8 +124,13 @@ const STAGES: readonly Stage[] = [
   ...(IS_ALL
     ? [{
       name: "the simulator",
-      jobs: [testJob("tests/sim", ["--parallel", ...testsIn("tests/sim")], SEEDS)],
-      lanes: 1,
+      // Few engines: each takes ten seconds to compile the simulator.
+      jobs: [
+        groupJob("tests/sim, with bugs put back", WITH_MUTANTS.map((name) => `tests/sim/${name}`)),
+        groupJob("tests/sim", testsIn("tests/sim", [...WITH_MUTANTS, "seeds_test.ts"])),
+        groupJob("tests/sim, the campaign", ["tests/sim/seeds_test.ts"], SEEDS),
+      ],
+      lanes: PROCESSORS + 1,
     }]
     : []),
   {
@@ -130,7 +150,7 @@ const STAGES: readonly Stage[] = [
             path,
           ) => !TIMED.includes(path))
           : SHORT_PROCESS_TESTS.map((name) => `tests/end_to_end/${name}`)),
-      ]).map((path) => testJob(path, [path])),
+      ]).map((path) => processJob(path)),
       ...(IS_ALL
         ? largestFirst(testsIn("tests/end_to_end", NOT_ONE_SHOT)).filter((path) => !TIMED.includes(path))
           .map(oneShot)
@@ -142,7 +162,7 @@ const STAGES: readonly Stage[] = [
     ? [{
       name: "how long clients wait",
       jobs: [
-        ...TIMED.map((path) => testJob(path, [path])),
+        ...TIMED.map((path) => processJob(path)),
         ...TIMED.filter((path) => path.startsWith("tests/end_to_end/")).map(oneShot),
       ],
       lanes: 1,
@@ -156,6 +176,10 @@ try {
   if (!(error instanceof DenoVersionError)) throw error;
   console.error(error.message);
   Deno.exit(1);
+}
+if (IS_ALL) {
+  await Deno.mkdir(new URL(".", BUNDLE), { recursive: true });
+  await build(BUNDLE.pathname);
 }
 const outcomes: Outcome[] = [];
 for (const { name, jobs, lanes } of STAGES) {
@@ -200,21 +224,41 @@ function asGroup(paths: readonly string[]): string[] {
 /** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */
 function withoutPermissions(): Job[] {
   const long = [...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"].map((name) => `tests/sim/${name}`);
+  const elsewhere = [...long, ...PURE_FOLDERS.flatMap((folder) => testsIn(folder))];
   const parts = {
-    "tests": asGroup(testsIn("tests").filter((path) => !long.includes(path))),
+    "tests": asGroup(testsIn("tests").filter((path) => !elsewhere.includes(path))),
     "all other folders": ["--ignore=tests"],
   };
   return Object.entries(parts).map(([name, args]) => ({
-    name: `${name}, without permissions`,
+    ...jobWithoutPermissions(name, args),
     isRepeat: true,
+  }));
+}
+
+/** It may only read the variables that choose other inputs, or more of them. */
+function pureJob(folder: string): Job {
+  return {
+    ...jobWithoutPermissions(folder, ["--allow-env=DRAFTY_*", ...asGroup(testsIn(folder))]),
+    mayNotSkip: true,
+  };
+}
+
+function jobWithoutPermissions(name: string, args: readonly string[]): Job {
+  return {
+    name: `${name}, without permissions`,
     limitMs: FOLDERS_LIMIT_MS,
     args: ["test", "--no-prompt", "--no-check", SEEDED, ...args],
-  }));
+  };
+}
+
+function processJob(path: string, name = path, env: Job["env"] = {}): Job {
+  const isBundled = IS_ALL && !PROGRAM_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
+  return testJob(name, [path], isBundled ? { ...env, DRAFTY_TEST_PROGRAM: BUNDLE.pathname } : env);
 }
 
 function oneShot(path: string): Job {
   const name = `${path}, with a connection for each message between nodes`;
-  return testJob(name, [path], { DRAFTY_TEST_LINGER_MS: "0" });
+  return processJob(path, name, { DRAFTY_TEST_LINGER_MS: "0" });
 }
 
 /** What takes long to read tends to take long to run; and what takes long should not begin last. */

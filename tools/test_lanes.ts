@@ -15,6 +15,8 @@ export interface Job {
   readonly env?: Readonly<Record<string, string>>;
   /** Whether other jobs run the same tests: then only its failures are counted. */
   readonly isRepeat?: boolean;
+  /** Whether a skipped test counts as a failure, because no other job runs it. */
+  readonly mayNotSkip?: boolean;
   /** After this time it is killed and has failed. Far above what a busy machine needs. */
   readonly limitMs: number;
 }
@@ -31,6 +33,8 @@ export interface Outcome {
   readonly failures: string;
 }
 
+const SKIPPED =
+  "has skipped tests that no other job runs; take its folder out of PURE_FOLDERS in tools/run_tests.ts";
 /** How many characters of a job's failures are said again. */
 const MAX_REPEATED = 8_000;
 /** How long output may take to arrive after its job has ended. A process that the job left behind keeps the pipe open. */
@@ -76,7 +80,7 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     isOverdue = true;
     killAll(await processTree(child.pid), "SIGKILL");
   }, job.limitMs);
-  const { success: isGood } = await child.status;
+  const { success } = await child.status;
   clearTimeout(limit);
   const patience = setTimeout(() => enough.abort(), LAST_OUTPUT_MS);
   const [text, errors] = await texts;
@@ -85,6 +89,8 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
   if (!isAlone) console.log(`-- ${job.name} (${seconds.toFixed(1)} s)\n${text.trim()}`);
   const summary = /(\d+) passed[^|]*\| (\d+) failed(?:[^|]*\| (\d+) ignored)?/.exec(text);
   const failed = Number(summary?.[2] ?? 0);
+  const ignored = Number(summary?.[3] ?? 0);
+  const isGood = success && !(job.mayNotSkip === true && ignored > 0);
   return {
     job,
     isGood,
@@ -92,8 +98,8 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     passed: Number(summary?.[1] ?? 0),
     // A job can fail without a failed test: a file that does not load, say. None of its tests has run then.
     failed: isGood ? failed : Math.max(1, failed),
-    ignored: Number(summary?.[3] ?? 0),
-    failures: isGood ? "" : isOverdue ? overdue(job, text) : failuresIn(text, errors),
+    ignored,
+    failures: isGood ? "" : success ? SKIPPED : isOverdue ? overdue(job, text) : failuresIn(text, errors),
   };
 }
 

@@ -4,19 +4,18 @@
  * @module
  */
 import type { NodeAddress } from "../../src/config/mod.ts";
+import { PROGRAM_PATH } from "./program.ts";
 
-/** The program as it is. */
-export const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).pathname;
 /** What a node needs, and no more: a node that wants more must fail here. */
 const PERMISSIONS = ["--allow-net", "--allow-read", "--allow-write"];
 const KEPT_LOG_LINES = 2_000;
 const SHOWN_LOG_LINES = 25;
 const START_LIMIT_MS = 30_000;
 
-/** The command that runs drafty from source with these arguments. What a node logs is for people. */
+/** The command that runs drafty with these arguments. What a node logs is for people. */
 export function draftyCommand(
   args: readonly string[],
-  program = MAIN_MODULE,
+  program = PROGRAM_PATH,
   permissions = PERMISSIONS,
 ): Deno.Command {
   const form = args[0] === "--node" ? ["--log", "text"] : [];
@@ -55,7 +54,7 @@ interface Running {
 export class NodeProcess {
   readonly address: NodeAddress;
   /** What it runs from its next start on. */
-  program = MAIN_MODULE;
+  program = PROGRAM_PATH;
   permissions = PERMISSIONS;
   readonly #args: readonly string[];
   readonly #onSurprise: (sentence: string) => void;

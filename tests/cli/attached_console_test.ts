@@ -4,13 +4,12 @@ import { TlsFiles } from "../../bench/tls_files.ts";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { killAll, processTree } from "../../src/cli/process_tree.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 /** The log of a new node. A feature level takes an entry. */
 const FIRST_ENTRIES = FEATURE_LEVELS.length === 0 ? /2 entries: 2 on disk/ : /3 entries: 3 on disk/;
 const PATIENCE_MS = 20_000;
@@ -40,8 +39,7 @@ class NodeTerminal implements AsyncDisposable {
     const config = `${this.#folder}/cluster.toml`;
     Deno.writeTextFileSync(config, clusterToml(1, ports) + moreConfig);
     const options = ["--config", config, "--data", this.#folder, "--new-cluster", "--console"];
-    const how = { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE };
-    const { program, args } = commandOf(["--node", "1", ...options], how);
+    const { program, args } = programCommand(["--node", "1", ...options]);
     const command = [program, ...args.toSpliced(1, 0, "--allow-run")].join(" ");
     const line = shell?.replace("NODE", command) ?? `exec ${command}`;
     this.#terminal = new Deno.Command("script", {

@@ -4,12 +4,11 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LatencyHistogram, type LoadFigures } from "../../src/bench/mod.ts";
 import { blockOf, jsonOfFigures, tableOf } from "../../src/cli/bench_report.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 const JSON_KEYS = [
   "workload",
   "inflight",
@@ -179,11 +178,7 @@ function figuresOf(latenciesMs: readonly number[]): LoadFigures {
 
 /** `drafty bench` as a process of its own, with its temporary files in `folder`. */
 function bench(folder: string, args: readonly string[]): Deno.ChildProcess {
-  const command = commandOf(["bench", ...args], {
-    isCompiled: false,
-    execPath: Deno.execPath(),
-    mainModule: MAIN_MODULE,
-  });
+  const command = programCommand(["bench", ...args]);
   return new Deno.Command(command.program, {
     // It starts nodes, which a node may not.
     args: command.args.flatMap((arg) => arg === "--allow-net" ? [arg, "--allow-run", "--allow-env"] : [arg]),
@@ -210,7 +205,7 @@ Deno.test({
     const args = ["bench", "--connect", "--inflight", "2", "--seconds", "0.1", "--keys", "10", "--json"];
     const flags = ["run", "--quiet", "--no-prompt", "--allow-all"];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: [...flags, new URL(MAIN_MODULE).pathname, ...args],
+      args: [...flags, PROGRAM_PATH, ...args],
     }).output();
     assertEquals(code, 0, new TextDecoder().decode(stderr));
     const rows = JSON.parse(new TextDecoder().decode(stdout)) as { workload: string; inflight: number }[];

@@ -3,17 +3,12 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
+import { programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 const PATIENCE_MS = 20_000;
-
-function drafty(args: readonly string[]) {
-  return commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE });
-}
 
 interface Ended {
   readonly exitCode: number;
@@ -23,7 +18,7 @@ interface Ended {
 
 /** Runs `drafty` to its end, in `directory`. */
 async function run(directory: string, ...args: string[]): Promise<Ended> {
-  const { program, args: all } = drafty(args);
+  const { program, args: all } = programCommand(args);
   const output = await new Deno.Command(program, { args: [...all], cwd: directory, stdin: "null" }).output();
   const decoder = new TextDecoder();
   return { exitCode: output.code, out: decoder.decode(output.stdout), err: decoder.decode(output.stderr) };
@@ -36,7 +31,7 @@ function clusterTest(sentence: string, body: (cluster: LocalCluster, folder: str
     ignore: !isAllowed,
     async fn() {
       const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
-      const cluster = new LocalCluster(folder, 3, drafty);
+      const cluster = new LocalCluster(folder, 3, programCommand);
       try {
         await body(cluster, folder);
       } finally {
@@ -189,7 +184,7 @@ Deno.test({
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
     try {
-      const command = drafty(["demo"]);
+      const command = programCommand(["demo"]);
       const args = command.args.flatMap((arg) => arg === "--allow-net" ? [arg, "--allow-run"] : [arg]);
       const output = await new Deno.Command(command.program, { args, cwd: folder, env: { TMPDIR: folder } })
         .output();

@@ -2,9 +2,9 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import type { Member } from "../../packraft/mod.ts";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { denoPlatform, nameOf, type ServerAddress } from "../../src/client/mod.ts";
 import { silenceAt } from "../../src/explanation/silence.ts";
+import { programCommand } from "../chaos/program.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { assertSpelling, permitted, run } from "./capture.ts";
 import { follower, leader, member, report, voters } from "../explanation/node_reports.ts";
@@ -198,12 +198,7 @@ Deno.test({
   ignore: !real.isAllowed,
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
-    const mainModule = new URL("../../drafty.ts", import.meta.url).href;
-    const nodes = new LocalCluster(
-      folder,
-      3,
-      (args) => commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule }),
-    );
+    const nodes = new LocalCluster(folder, 3, programCommand);
     const explain = () => run("explain", "--config", `${folder}/cluster.toml`);
     try {
       for (const id of [1, 2]) nodes.start(id);

@@ -6,18 +6,13 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { createPrivateKey } from "node:crypto";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
+import { programCommand } from "../chaos/program.ts";
 import { pause } from "../node/loopback.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 const LIMIT_MS = 60_000;
-
-function drafty(args: readonly string[]) {
-  return commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE });
-}
 
 /** The files of processes that hold the secret. Those of others cannot be read, and those of this test do not count. */
 function processFilesWith(secret: string, file: "cmdline" | "environ"): string[] {
@@ -59,7 +54,7 @@ Deno.test({
     const tls = new TlsFiles(folder);
     await tls.addAuthority();
     await tls.certify(3);
-    const cluster = new LocalCluster(folder, 3, drafty, {
+    const cluster = new LocalCluster(folder, 3, programCommand, {
       tables: tls.table,
       onLine: (line) => lines.push(line),
     });
@@ -88,7 +83,7 @@ Deno.test({
       });
       await client.put("k", "v");
       const asking = ["--config", config, "--token-file", tokenFile];
-      const watching = drafty(["client", "watch", "k", ...asking]);
+      const watching = programCommand(["client", "watch", "k", ...asking]);
       await using watcher = new Deno.Command(watching.program, {
         args: [...watching.args],
         stdin: "null",

@@ -3,14 +3,13 @@
  * in a container.
  */
 import { assertEquals, assertExists, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { commandOf } from "../../src/cli/self.ts";
 import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { DraftyClient, OutcomeUnknownError, type ServerAddress } from "../../src/client/mod.ts";
+import { programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 /** Makes a process the first of a namespace: there a signal without a handler is lost. */
 const AS_FIRST = ["unshare", "--pid", "--fork", "--kill-child"];
 const canBeFirst = isAllowed && await worksHere([...AS_FIRST, "true"]);
@@ -39,8 +38,7 @@ class Node implements AsyncDisposable {
     Deno.writeTextFileSync(config, clusterToml(1, ports));
     const node = ["--node", "1", "--data", `${this.#folder}/data`, "--log", "text"];
     const args = [...command ?? node, "--config", config, ...options];
-    const how = { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE };
-    const { program, args: all } = commandOf(args, how);
+    const { program, args: all } = programCommand(args);
     const [first = "", ...rest] = [...before, program, ...all];
     this.#child = new Deno.Command(first, { args: rest, stdin: "null", stdout: "piped", stderr: "piped" })
       .spawn();

@@ -3,19 +3,14 @@ import { DatabaseSync } from "node:sqlite";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { linesOf } from "../../src/cli/lines.ts";
-import { commandOf } from "../../src/cli/self.ts";
 import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
+import { programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 
 function drafty(args: readonly string[]) {
-  const { program, args: all } = commandOf(args, {
-    isCompiled: false,
-    execPath: Deno.execPath(),
-    mainModule: MAIN_MODULE,
-  });
+  const { program, args: all } = programCommand(args);
   return { program, args: all.toSpliced(1, 0, "--allow-run") };
 }
 

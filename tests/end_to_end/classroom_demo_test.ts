@@ -1,17 +1,15 @@
 /** `drafty demo --classroom`: the story is told to its end, each message once. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { commandOf } from "../../src/cli/self.ts";
+import { programCommand } from "../chaos/program.ts";
 import { permitted } from "../cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).href;
 
 Deno.test({
   name: named("drafty demo --classroom tells each message once, and nothing is lost"),
   ignore: !isAllowed,
   async fn() {
-    const how = { isCompiled: false, execPath: Deno.execPath(), mainModule: MAIN_MODULE };
-    const { program, args } = commandOf(["demo", "--classroom"], how);
+    const { program, args } = programCommand(["demo", "--classroom"]);
     // The demo starts nodes.
     const all = [...args].toSpliced(1, 0, "--allow-run");
     const output = await new Deno.Command(program, { args: all, stdin: "null" }).output();

@@ -7,6 +7,7 @@
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 
@@ -92,7 +93,7 @@ class Example {
 
 async function drafty(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "-A", new URL("drafty.ts", ROOT).pathname, ...args],
+    args: ["run", "-A", PROGRAM_PATH, ...args],
     env: { NO_COLOR: "1" },
   }).output();
   return { code, out: decoder.decode(stdout), err: decoder.decode(stderr) };

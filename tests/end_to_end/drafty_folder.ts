@@ -1,11 +1,11 @@
 /**
- * A folder in which `drafty` can be typed as documents have it: from source, without a build.
+ * A folder in which `drafty` can be typed as documents have it, without a build of its own.
  *
  * @module
  */
 import { PERMISSIONS } from "../../tools/permissions.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).pathname;
 const END = "that was it";
 
 export class DraftyFolder implements AsyncDisposable {
@@ -15,7 +15,7 @@ export class DraftyFolder implements AsyncDisposable {
     const deno = Deno.execPath();
     const program = `#!/bin/sh\nexec ${deno} run --quiet --no-check ${
       PERMISSIONS.join(" ")
-    } ${MAIN_MODULE} "$@"\n`;
+    } ${PROGRAM_PATH} "$@"\n`;
     Deno.mkdirSync(`${this.path}/bin`);
     Deno.writeTextFileSync(`${this.path}/bin/drafty`, program, { mode: 0o755 });
   }

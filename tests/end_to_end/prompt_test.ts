@@ -6,10 +6,10 @@
 import { assertEquals } from "@std/assert";
 import { PERMISSIONS } from "../../tools/permissions.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 
-const MAIN_MODULE = new URL("../../drafty.ts", import.meta.url).pathname;
 const LINES = 200;
 const LIMIT_MS = 30_000;
 
@@ -23,7 +23,7 @@ class Prompt implements AsyncDisposable {
 
   constructor(cluster: TestCluster, terminal: readonly string[] = []) {
     const config = cluster.writeConfig("prompt.toml", cluster.config.nodes);
-    const drafty = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...PERMISSIONS, MAIN_MODULE];
+    const drafty = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...PERMISSIONS, PROGRAM_PATH];
     const command = [...drafty, "client", "--config", config, "--timeout", "30s"];
     const [program = "", ...args] = terminal.length === 0 ? command : [...terminal, command.join(" ")];
     this.#child = new Deno.Command(program, {

@@ -7,7 +7,7 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { SteadyWriters } from "../../bench/transfer.ts";
 import { ClientError } from "../../src/client/mod.ts";
 import { TestCluster, withCluster } from "../chaos/cluster.ts";
-import { MAIN_MODULE } from "../chaos/node_process.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { APPENDED_KEY, appending } from "../kv/later_command.ts";
@@ -46,7 +46,7 @@ testOnProcesses(
         const [id, program] of [
           [1, LATER_MODULE],
           [2, LATER_MODULE],
-          [1, MAIN_MODULE],
+          [1, PROGRAM_PATH],
           [3, LATER_MODULE],
         ] as const
       ) await restartWith(id, program);
@@ -63,7 +63,7 @@ testOnProcesses(
 
       const node = cluster.node(2);
       await node.terminate();
-      node.program = MAIN_MODULE;
+      node.program = PROGRAM_PATH;
       const end = await node.start().then(() => node.ended(), (error: Error) => error.message);
       assertStringIncludes(`${end}`, "10");
       assertStringIncludes(node.log.join("\n"), `this log needs drafty ${LATER_VERSION} or later`);

@@ -4,10 +4,10 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
 import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted } from "../cli/capture.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
-const PROGRAM_PATH = new URL("../../drafty.ts", import.meta.url).pathname;
 
 Deno.test("runSeed() gives the same trace on two runs", () => {
   for (let seed = 1; seed <= 12; seed++) {

@@ -2,12 +2,14 @@
  * The gate: many seeds with all faults, on all processors, and nothing may break. `DRAFTY_SEEDS` says how many.
  */
 import { assert, assertEquals } from "@std/assert";
-import { permitted } from "../cli/capture.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
+import { type Captured, permitted, run } from "../cli/capture.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
-const PROGRAM_PATH = new URL("../../drafty.ts", import.meta.url).pathname;
 const DEFAULT_SEEDS = 300;
 const FIRST_SEED = 1;
+/** Fewer seeds run in this process. A new one takes longer to compile the simulator than to run them. */
+const SHARED_FROM_SEEDS = 100;
 
 /** What must have happened at least once, or the run proves nothing. */
 const FAULT_KINDS = [
@@ -62,7 +64,7 @@ Deno.test({
   name: named(`drafty sim holds all promises on ${seeds} seeds`),
   ignore: !isAllowed,
   fn: async () => {
-    const report = await reportOf(seeds, navigator.hardwareConcurrency);
+    const report = await reportOf(seeds);
     const { disk, ...others } = report.faults;
     const ofDisks = Object.entries(disk).map(([kind, count]) => [`disk.${kind}`, count] as const);
     const faults = Object.fromEntries([...Object.entries(others), ...ofDisks]);
@@ -86,7 +88,7 @@ Deno.test({
 });
 
 Deno.test(named("drafty sim --library holds them on a fifth as many"), { ignore: !isAllowed }, async () => {
-  const report = await reportOf(Math.ceil(seeds / 5), navigator.hardwareConcurrency, "--library");
+  const report = await reportOf(Math.ceil(seeds / 5), "--library");
   assertEquals(
     report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --library --seed ${seed}`),
     [],
@@ -104,12 +106,25 @@ async function seedCount(): Promise<number> {
   return count;
 }
 
-async function reportOf(count: number, jobs: number, ...more: string[]): Promise<Report> {
-  const options = ["--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--jobs", `${jobs}`, "--json"];
+async function reportOf(count: number, ...more: string[]): Promise<Report> {
+  const args = ["sim", "--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--json", ...more];
+  const { exitCode, out, err } = await (count < SHARED_FROM_SEEDS ? run(...args) : runOnAllProcessors(args));
+  assert(exitCode <= 1, err);
+  return JSON.parse(out) as Report;
+}
+
+async function runOnAllProcessors(args: readonly string[]): Promise<Captured> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options, ...more],
+    args: [
+      "run",
+      "--no-prompt",
+      "--allow-all",
+      PROGRAM_PATH,
+      ...args,
+      "--jobs",
+      `${navigator.hardwareConcurrency}`,
+    ],
   }).output();
   const decoder = new TextDecoder();
-  assert(code <= 1, decoder.decode(stderr));
-  return JSON.parse(decoder.decode(stdout)) as Report;
+  return { exitCode: code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
 }

@@ -3,11 +3,11 @@
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { processTree } from "../../src/cli/process_tree.ts";
+import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted, run } from "../cli/capture.ts";
 import { until } from "../node/loopback.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
-const PROGRAM_PATH = new URL("../../drafty.ts", import.meta.url).pathname;
 const PATIENCE_MS = 60_000;
 
 Deno.test({

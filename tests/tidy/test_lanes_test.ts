@@ -22,3 +22,11 @@ testOnProcesses("a job has ended, though a process that it left behind keeps its
   const [outcome] = await runJobs([{ name: "leaves a process", args: ["eval", leave], limitMs: 300_000 }], 1);
   Deno.kill(Number(/\d+/.exec(outcome?.failures ?? "")), "SIGKILL"); // throws unless it still runs
 });
+
+testOnProcesses("a job that may not skip has failed if it does", async () => {
+  const args = ["eval", "console.log('ok | 1 passed | 0 failed | 1 ignored')"];
+  const job = { name: "skips", args, limitMs: 300_000 };
+  const outcomes = await runJobs([job, { ...job, mayNotSkip: true }], 1);
+  assertEquals(outcomes.map(({ isGood, failed }) => [isGood, failed]), [[true, 0], [false, 1]]);
+  assertMatch(outcomes[1]?.failures ?? "", /has skipped tests/);
+});

@@ -1,0 +1,22 @@
+/**
+ * The drafty that tests start as a process: its source, or the file that `DRAFTY_TEST_PROGRAM` names.
+ *
+ * `deno task test:all` names a bundle for the tests of whole clusters. They start a thousand processes, and a node needs
+ * twice as long to start from hundreds of files.
+ *
+ * @module
+ */
+import { environmentVariable } from "../../src/cli/environment.ts";
+import { type CommandLine, commandOf } from "../../src/cli/self.ts";
+
+export const PROGRAM_PATH = environmentVariable("DRAFTY_TEST_PROGRAM") ??
+  new URL("../../drafty.ts", import.meta.url).pathname;
+
+/** Runs it with the permissions that it gives its own nodes. */
+export function programCommand(args: readonly string[]): CommandLine {
+  return commandOf(args, {
+    isCompiled: false,
+    execPath: Deno.execPath(),
+    mainModule: `file://${PROGRAM_PATH}`,
+  });
+}
