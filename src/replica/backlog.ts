@@ -58,7 +58,9 @@ export class Backlog {
     this.#unwrittenBytes += bytes;
   }
 
+  /** A write without entries changes nothing. Else each pause of the leader would let another window in. */
   noteWritten(): void {
+    if (this.#unwrittenBytes === 0) return;
     this.#dueBytes = this.#unwrittenBytes;
     this.#unwrittenBytes = this.#neededMs = 0;
   }

@@ -147,6 +147,21 @@ Deno.test("a write without entries does not wait for a backlog, so a repeated ap
   assertEquals(follower.sent.map(({ message }) => message.type), ["AppendEntriesResponse"]);
 });
 
+Deno.test("a write without entries lets no more entries in, so bursts with pauses are bounded too", () => {
+  const follower = stayingBehind();
+  const { replica } = follower;
+  let nowMs = 0;
+  for (let burst = 0; burst < 20; burst++) {
+    follower.send(WINDOW);
+    while (follower.matchIndex < follower.sentUpTo) follower.send(0);
+    follower.leaderCommit = follower.sentUpTo;
+    replica.isResting = true;
+    for (const untilMs = nowMs + 1_100; nowMs < untilMs; follower.send(0)) replica.advance(nowMs += 5);
+    replica.isResting = false;
+  }
+  assertLess(follower.backlog, 192 + 3 * WINDOW);
+});
+
 Deno.test("a follower with a backlog lets one election timeout pass before it stands", () => {
   const follower = stayingBehind();
   follower.feed(30, "without it");
