@@ -9,13 +9,14 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import type { Context, Figure, Part } from "./suite/figures.ts";
 import { ETCD_PART, PARTS } from "./suite/parts.ts";
 import { fileNameOf, machineOf, markdownOf, type PartResult, partResultOf } from "./suite/results.ts";
 import { countOf } from "./transfer.ts";
 
-const RESULTS = new URL("results/", import.meta.url).pathname;
+const RESULTS = fileURLToPath(new URL("results/", import.meta.url));
 const NUMBERS = {
   seconds: 3,
   rounds: 1,

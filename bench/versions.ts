@@ -22,14 +22,15 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
 import { medianOf } from "../src/bench/mod.ts";
 import type { Cost, Load } from "./versions_worker.ts";
 
-const HERE = new URL("..", import.meta.url).pathname;
-const WORKER = new URL("versions_worker.ts", import.meta.url).pathname;
-const CODE_WORKER = new URL("versions_code_worker.ts", import.meta.url).pathname;
+const HERE = fileURLToPath(new URL("..", import.meta.url));
+const WORKER = fileURLToPath(new URL("versions_worker.ts", import.meta.url));
+const CODE_WORKER = fileURLToPath(new URL("versions_code_worker.ts", import.meta.url));
 const SLICE_MS = 333;
 const WARM_SLICE_MS = 1_000;
 

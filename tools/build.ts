@@ -8,11 +8,12 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
 
-const PROGRAM = new URL("../drafty.ts", import.meta.url).pathname;
+const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
 const COMPILE_LIMIT_MS = 120_000;
 const EXIT_INTERNAL = 70;
 

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { VERSION } from "../src/version.ts";
 import { makeFixture } from "../tests/fixtures/fixture.ts";
 
@@ -15,7 +16,7 @@ if (!Deno.readTextFileSync(new URL("../CHANGELOG.md", import.meta.url)).split("\
   );
   Deno.exit(1);
 }
-const path = new URL(`../tests/fixtures/${VERSION}`, import.meta.url).pathname;
+const path = fileURLToPath(new URL(`../tests/fixtures/${VERSION}`, import.meta.url));
 await Deno.remove(path, { recursive: true }).catch((error) => {
   if (!(error instanceof Deno.errors.NotFound)) throw error;
 });

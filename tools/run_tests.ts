@@ -12,8 +12,6 @@ const IS_ALL = Deno.args.includes("--all");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
 const SEEDS = { DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20") };
-/** For the tests of whole clusters (`tests/chaos/program.ts`). Those of the command line run the source. */
-const BUNDLE = new URL("../build/drafty_for_tests.js", import.meta.url);
 /** The slowest file takes a minute, and the slowest job of many files five. */
 const FILE_LIMIT_MS = 6 * 60_000;
 const FOLDERS_LIMIT_MS = 25 * 60_000;
@@ -105,6 +103,16 @@ interface Stage {
   readonly lanes: number;
 }
 
+try {
+  requireDenoVersion(); // on an older one, tests wait in vain for minutes
+} catch (error) {
+  if (!(error instanceof DenoVersionError)) throw error;
+  console.error(error.message);
+  Deno.exit(1);
+}
+/** For the tests of whole clusters (`tests/chaos/program.ts`). Those of the command line run the source. */
+const BUNDLED = IS_ALL ? await bundle() : {};
+
 /** First the tests that only compute, then those that wait. */
 const STAGES: readonly Stage[] = [
   {
@@ -170,17 +178,6 @@ const STAGES: readonly Stage[] = [
     : []),
 ];
 
-try {
-  requireDenoVersion(); // on an older one, tests wait in vain for minutes
-} catch (error) {
-  if (!(error instanceof DenoVersionError)) throw error;
-  console.error(error.message);
-  Deno.exit(1);
-}
-if (IS_ALL) {
-  await Deno.mkdir(new URL(".", BUNDLE), { recursive: true });
-  await build(BUNDLE.pathname);
-}
 const outcomes: Outcome[] = [];
 for (const { name, jobs, lanes } of STAGES) {
   console.log(`\n== ${name}`);
@@ -252,8 +249,21 @@ function jobWithoutPermissions(name: string, args: readonly string[]): Job {
 }
 
 function processJob(path: string, name = path, env: Job["env"] = {}): Job {
-  const isBundled = IS_ALL && !PROGRAM_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
-  return testJob(name, [path], isBundled ? { ...env, DRAFTY_TEST_PROGRAM: BUNDLE.pathname } : env);
+  const isFromSource = PROGRAM_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
+  return testJob(name, [path], isFromSource ? env : { ...env, ...BUNDLED });
+}
+
+/** The variable that names the bundle. If there is none, all tests still run, and those of packaging say what is wrong. */
+async function bundle(): Promise<Job["env"]> {
+  const path = `${Deno.cwd()}/build/drafty_for_tests.js`;
+  try {
+    await Deno.mkdir("build", { recursive: true });
+    await build(path);
+    return { DRAFTY_TEST_PROGRAM: path };
+  } catch (error) {
+    console.log(`clusters start from the source, which is slower: ${error}`);
+    return {};
+  }
 }
 
 function oneShot(path: string): Job {

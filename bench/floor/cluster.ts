@@ -3,11 +3,12 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { LatencyHistogram } from "../../src/bench/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { ANSWER_BYTES, HOST, readAll, REQUEST_BYTES, writeAll } from "./bytes.ts";
 
-const NODE = new URL("node.ts", import.meta.url).pathname;
+const NODE = fileURLToPath(new URL("node.ts", import.meta.url));
 const ANSWER_BUFFER_BYTES = 64 * 1024;
 
 export interface FloorLoad {

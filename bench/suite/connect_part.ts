@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { benchValue, fillKv, KV_WORKS, type KvFigures, type KvWork, runKvLoad } from "../../src/bench/mod.ts";
 import { USUAL_VALUE_BYTES, withCluster } from "./cluster_load.ts";
 import { type Context, type Figure, type Goal, loadName } from "./figures.ts";
@@ -14,7 +15,7 @@ const KEYS = 10_000;
 const MANY = 64;
 /** There are 48 loads here, and nobody waits minutes for them. */
 const MAX_SECONDS = 1;
-const CONSTANT_DATABASE = new URL("../constant_database.ts", import.meta.url).pathname;
+const CONSTANT_DATABASE = fileURLToPath(new URL("../constant_database.ts", import.meta.url));
 
 export async function measureConnect({ seconds: wantedSeconds, say }: Context): Promise<Figure[]> {
   const seconds = Math.min(wantedSeconds, MAX_SECONDS);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import type { Context, Figure } from "./figures.ts";
 
 const FILES = ["codec_bench.ts", "server_bench.ts"];
@@ -32,5 +33,5 @@ export async function measureMicro({ say }: Context): Promise<Figure[]> {
 }
 
 function pathOf(file: string): string {
-  return new URL(`../${file}`, import.meta.url).pathname;
+  return fileURLToPath(new URL(`../${file}`, import.meta.url));
 }

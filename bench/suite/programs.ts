@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 
 /** Where Debian's packages for Go have their sources, which are no modules. */
 const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
@@ -19,7 +20,7 @@ export async function goProblem(...packages: readonly string[]): Promise<string 
 
 /** Builds the Go program in the folder `bench/NAME`. */
 export async function buildGo(name: string, path: string): Promise<void> {
-  const source = new URL(`../${name}/main.go`, import.meta.url).pathname;
+  const source = fileURLToPath(new URL(`../${name}/main.go`, import.meta.url));
   await run("go", ["build", "-o", path, source], GO_ENVIRONMENT);
 }
 

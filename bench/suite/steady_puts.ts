@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { benchValue, connectionsFor, LoadClients, runLoad } from "../../src/bench/mod.ts";
 import type { ServerAddress } from "../../src/client/mod.ts";
 
@@ -25,7 +26,7 @@ export interface SteadyFigures {
   readonly errors: number;
 }
 
-const PROGRAM = new URL(import.meta.url).pathname;
+const PROGRAM = fileURLToPath(new URL(import.meta.url));
 
 /** Runs this program. */
 export async function runSteadyPuts(puts: SteadyPuts): Promise<SteadyFigures> {

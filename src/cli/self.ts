@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { quoted } from "./words.ts";
 
 /** The permissions that a node of the demo and the console of a node need, and no others. */
 const PERMISSIONS = [
@@ -43,7 +44,7 @@ export function programPaths(): string[] {
 export function typedCommand(): string {
   const { pathname } = new URL(Deno.mainModule);
   if (Deno.build.standalone) return typedPath(Deno.execPath());
-  if (isScript(pathname)) return typedPath(pathname);
+  if (isScript(pathname)) return typedPath(decodeURIComponent(pathname));
   // People without Deno have got this one from npm.
   const deno = Deno.execPath().includes("/node_modules/") ? `npx --yes deno@${Deno.version.deno}` : "deno";
   return `${deno} task start`;
@@ -51,7 +52,7 @@ export function typedCommand(): string {
 
 function typedPath(path: string): string {
   const here = `${Deno.cwd()}/`;
-  return path.startsWith(here) ? `./${path.slice(here.length)}` : path;
+  return quoted(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 
 /**

@@ -3,10 +3,11 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import type { Fault, Wait } from "./faults.ts";
 import type { FencedResource } from "./fenced_resource.ts";
 
-const PROGRAM = new URL("contender.ts", import.meta.url).pathname;
+const PROGRAM = fileURLToPath(new URL("contender.ts", import.meta.url));
 const TTL_MS = 2_000;
 /** Longer than a lease lasts: others have the lock when the client wakes up. */
 const MAX_PAUSE_MS = 3 * TTL_MS;

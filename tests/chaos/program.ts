@@ -6,17 +6,23 @@
  *
  * @module
  */
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { type CommandLine, commandOf } from "../../src/cli/self.ts";
 
 export const PROGRAM_PATH = environmentVariable("DRAFTY_TEST_PROGRAM") ??
-  new URL("../../drafty.ts", import.meta.url).pathname;
+  fileURLToPath(new URL("../../drafty.ts", import.meta.url));
 
 /** Runs it with the permissions that it gives its own nodes. */
 export function programCommand(args: readonly string[]): CommandLine {
   return commandOf(args, {
     isCompiled: false,
     execPath: Deno.execPath(),
-    mainModule: `file://${PROGRAM_PATH}`,
+    mainModule: pathToFileURL(PROGRAM_PATH).href,
   });
+}
+
+/** These words as a line for a shell. The path of a checkout may have blanks. */
+export function shellLine(words: readonly string[]): string {
+  return words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(" ");
 }

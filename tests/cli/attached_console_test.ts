@@ -6,7 +6,7 @@ import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { killAll, processTree } from "../../src/cli/process_tree.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { programCommand } from "../chaos/program.ts";
+import { programCommand, shellLine } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -40,7 +40,7 @@ class NodeTerminal implements AsyncDisposable {
     Deno.writeTextFileSync(config, clusterToml(1, ports) + moreConfig);
     const options = ["--config", config, "--data", this.#folder, "--new-cluster", "--console"];
     const { program, args } = programCommand(["--node", "1", ...options]);
-    const command = [program, ...args.toSpliced(1, 0, "--allow-run")].join(" ");
+    const command = shellLine([program, ...args.toSpliced(1, 0, "--allow-run")]);
     const line = shell?.replace("NODE", command) ?? `exec ${command}`;
     this.#terminal = new Deno.Command("script", {
       args: ["--quiet", "--return", "--command", line, "/dev/null"],

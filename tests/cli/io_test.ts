@@ -1,3 +1,4 @@
+import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { writeAllSync } from "../../src/cli/io.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
@@ -25,7 +26,7 @@ testOnProcesses(
   async () => {
     const expected = TEXTS.join("");
     await using child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--allow-all", new URL("long_output.ts", import.meta.url).pathname],
+      args: ["run", "--allow-all", fileURLToPath(new URL("long_output.ts", import.meta.url))],
       stdout: "piped",
     }).spawn();
     let printed = "";

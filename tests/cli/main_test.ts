@@ -1,3 +1,4 @@
+import { fileURLToPath } from "node:url";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
 import type { CommandText } from "../../src/cli/command.ts";
@@ -163,7 +164,7 @@ Deno.test({
       err: "drafty: /nowhere/cluster.toml: no such file; " +
         "give the path of a cluster.toml, or leave --config out\n",
     });
-    const config = new URL("../../cluster.toml", import.meta.url).pathname;
+    const config = fileURLToPath(new URL("../../cluster.toml", import.meta.url));
     const absent = await run("--node", "9", "--config", config);
     assertEquals(absent, {
       exitCode: 3,

@@ -1,3 +1,4 @@
+import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { showReading } from "../../src/cli/shown_reading.ts";
 import { permitted } from "./capture.ts";
@@ -8,7 +9,7 @@ Deno.test({
   name: named("showReading() tells a person how much was read, and leaves nothing behind"),
   ignore: !isAllowed,
   fn() {
-    const path = new URL(import.meta.url).pathname;
+    const path = fileURLToPath(new URL(import.meta.url));
     const read = (isColourful: boolean) => {
       let shown = "";
       const io = { isColourful, err: (text: string) => void (shown += text) };

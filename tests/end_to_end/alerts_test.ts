@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
@@ -12,7 +13,7 @@ import { eventually, handOver, PATIENCE_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
 import { END, INTERVAL, type Scrape, seriesOf } from "./scrapes.ts";
 
-const RULES = new URL("../../deploy/alerts.yml", import.meta.url).pathname;
+const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
 const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
 /** What a write takes at a disk that is slow enough for every alert about that. */
 const SLOW_SYNC_MS = 700;

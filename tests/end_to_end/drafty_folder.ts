@@ -4,7 +4,7 @@
  * @module
  */
 import { PERMISSIONS } from "../../tools/permissions.ts";
-import { PROGRAM_PATH } from "../chaos/program.ts";
+import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
 
 const END = "that was it";
 
@@ -12,10 +12,15 @@ export class DraftyFolder implements AsyncDisposable {
   readonly path = Deno.makeTempDirSync({ prefix: "drafty-typed-" });
 
   constructor() {
-    const deno = Deno.execPath();
-    const program = `#!/bin/sh\nexec ${deno} run --quiet --no-check ${
-      PERMISSIONS.join(" ")
-    } ${PROGRAM_PATH} "$@"\n`;
+    const command = shellLine([
+      Deno.execPath(),
+      "run",
+      "--quiet",
+      "--no-check",
+      ...PERMISSIONS,
+      PROGRAM_PATH,
+    ]);
+    const program = `#!/bin/sh\nexec ${command} "$@"\n`;
     Deno.mkdirSync(`${this.path}/bin`);
     Deno.writeTextFileSync(`${this.path}/bin/drafty`, program, { mode: 0o755 });
   }

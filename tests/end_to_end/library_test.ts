@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { makeNpmPackage } from "../../tools/npm_package.ts";
@@ -231,7 +232,7 @@ testOnProcesses("values of all kinds are written and read alike in Node, Bun and
   const { folder } = await exampleProject();
   const sources = ["tests/end_to_end/any_runtime.ts", "tests/encodings/v8_values.ts"];
   const transpiled = await run(
-    ROOT.pathname,
+    fileURLToPath(ROOT),
     Deno.execPath(),
     "transpile",
     "--quiet",

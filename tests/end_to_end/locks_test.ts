@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { connect, type Lock } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
@@ -67,7 +68,7 @@ testOnProcesses(
   async () => {
     await withCluster({ nodeCount: 1 }, async (cluster) => {
       const [server] = cluster.servers;
-      const program = new URL("lock_holder.ts", import.meta.url).pathname;
+      const program = fileURLToPath(new URL("lock_holder.ts", import.meta.url));
       const child = new Deno.Command(Deno.execPath(), {
         args: [
           "run",

@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { PERMISSIONS } from "../../tools/permissions.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { PROGRAM_PATH } from "../chaos/program.ts";
+import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 
@@ -25,7 +25,7 @@ class Prompt implements AsyncDisposable {
     const config = cluster.writeConfig("prompt.toml", cluster.config.nodes);
     const drafty = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...PERMISSIONS, PROGRAM_PATH];
     const command = [...drafty, "client", "--config", config, "--timeout", "30s"];
-    const [program = "", ...args] = terminal.length === 0 ? command : [...terminal, command.join(" ")];
+    const [program = "", ...args] = terminal.length === 0 ? command : [...terminal, shellLine(command)];
     this.#child = new Deno.Command(program, {
       args,
       stdin: "piped",

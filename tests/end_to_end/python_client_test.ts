@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { nameOf } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
@@ -14,8 +15,8 @@ import { errorResponse, FakeServer } from "../client/fake_server.ts";
 import { assertAllAgree } from "./agreement.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const SCRIPT = new URL("python_client.py", import.meta.url).pathname;
-const VECTORS = new URL("../../packraft/vectors.json", import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL("python_client.py", import.meta.url));
+const VECTORS = fileURLToPath(new URL("../../packraft/vectors.json", import.meta.url));
 const problem = processProblem ?? await pythonProblem();
 
 async function pythonProblem(): Promise<string | undefined> {
@@ -39,7 +40,7 @@ testOnProcesses(
   async () => {
     const [refusing = 0] = freePorts("127.0.0.1", 1);
     const usage = "usage: drafty.py HOST:PORT put KEY VALUE | get KEY | delete KEY\n";
-    const path = new URL("examples/python/drafty.py", ROOT).pathname;
+    const path = fileURLToPath(new URL("examples/python/drafty.py", ROOT));
     for (
       const [line, expected] of [["", usage], ["127.0.0.1 get k", usage], ["a:1 get", usage], [
         "a:1 close",
@@ -69,7 +70,13 @@ testOnProcesses("the Python client shows its token, and gives up if that is unkn
   const server = new FakeServer(() => refusal);
   server.greet = () => refusal;
   const { stderr } = await new Deno.Command("python3", {
-    args: ["-B", new URL("examples/python/drafty.py", ROOT).pathname, nameOf(server.address), "get", "k"],
+    args: [
+      "-B",
+      fileURLToPath(new URL("examples/python/drafty.py", ROOT)),
+      nameOf(server.address),
+      "get",
+      "k",
+    ],
     env: { DRAFTY_TOKEN: "drafty_secret" },
   }).output();
   assertEquals(

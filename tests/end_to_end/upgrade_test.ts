@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { SteadyWriters } from "../../bench/transfer.ts";
 import { ClientError } from "../../src/client/mod.ts";
@@ -14,7 +15,7 @@ import { APPENDED_KEY, appending } from "../kv/later_command.ts";
 import { assertAllAgree } from "./agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "./later_version.ts";
 
-const LATER_MODULE = new URL("later_version.ts", import.meta.url).pathname;
+const LATER_MODULE = fileURLToPath(new URL("later_version.ts", import.meta.url));
 const RAISED = new RegExp(`the log needs version ${LATER_VERSION}`);
 const LIMIT_MS = 30_000;
 

@@ -5,14 +5,15 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 
-const WRONG_CLOCK_MODULE = new URL("wrong_clock.ts", import.meta.url).pathname;
-const YEAR_2100_MODULE = new URL("clock_of_2100.ts", import.meta.url).pathname;
+const WRONG_CLOCK_MODULE = fileURLToPath(new URL("wrong_clock.ts", import.meta.url));
+const YEAR_2100_MODULE = fileURLToPath(new URL("clock_of_2100.ts", import.meta.url));
 const SECONDS_IN_2100 = await countFromEnvironment("DRAFTY_SECONDS", 1);
 const ROUNDS = 6;
 const LIFE_MS = 1_500;

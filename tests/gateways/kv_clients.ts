@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 
 const ACCESS_TOKEN = "any-token-will-do";
@@ -40,7 +41,7 @@ export async function run(program: string, args: readonly string[], env = {}): P
 
 /** The path of a program that stands beside this module. */
 export function fileOf(name: string): string {
-  return new URL(name, import.meta.url).pathname;
+  return fileURLToPath(new URL(name, import.meta.url));
 }
 
 function linesOf(output: string): string[] {

@@ -3,6 +3,7 @@
  *
  * The runtime that runs a compiled program comes from Deno's server. To see what goes in, any program can stand for it.
  */
+import { fileURLToPath } from "node:url";
 import { VARIABLES } from "../../tools/permissions.ts";
 import { assertEquals } from "@std/assert";
 import { compileArguments } from "../../tools/build.ts";
@@ -49,7 +50,7 @@ testOnProcesses(
       const needed = modulesThatRun(graph);
       const ours = files.filter((path) => !NPM_FOLDER.test(path));
       const local = needed.flatMap(({ local }) =>
-        local === undefined ? [] : [local.slice(ROOT.pathname.length)]
+        local === undefined ? [] : [local.slice(fileURLToPath(ROOT).length)]
       );
       assertEquals(ours.toSorted(), local.toSorted());
 

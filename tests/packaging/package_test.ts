@@ -2,6 +2,7 @@
  * The package that `deno publish` would make: what is in it, types that need no inference, and a word on each thing that a
  * program can import.
  */
+import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { testOnProcesses } from "../chaos/registration.ts";
 
@@ -11,7 +12,7 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
   const { success, output } = await deno("publish", "--dry-run", "--allow-dirty", "--no-check");
   assertEquals([success, output.match(/^(error|warning).*/gm)], [true, null], output);
   const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
-    path.slice(ROOT.pathname.length)
+    path.slice(fileURLToPath(ROOT).length)
   );
   const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
   assertEquals([...tops].toSorted(), [
