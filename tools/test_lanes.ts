@@ -87,7 +87,8 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
   clearTimeout(patience);
   const seconds = (performance.now() - sinceMs) / 1_000;
   if (!isAlone) console.log(`-- ${job.name} (${seconds.toFixed(1)} s)\n${text.trim()}`);
-  const summary = /(\d+) passed[^|]*\| (\d+) failed(?:[^|]*\| (\d+) ignored)?/.exec(text);
+  // The last one: a test may print what another run has counted.
+  const summary = [...text.matchAll(/(\d+) passed[^|]*\| (\d+) failed(?:[^|\n]*\| (\d+) ignored)?/g)].at(-1);
   const failed = Number(summary?.[2] ?? 0);
   const ignored = Number(summary?.[3] ?? 0);
   const isGood = success && !(job.mayNotSkip === true && ignored > 0);

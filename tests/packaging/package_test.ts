@@ -2,7 +2,6 @@
  * The package that `deno publish` would make: what is in it, types that need no inference, and a word on each thing that a
  * program can import.
  */
-import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { testOnProcesses } from "../chaos/registration.ts";
 
@@ -12,7 +11,7 @@ testOnProcesses("the package can be published, and holds no tests and no tools",
   const { success, output } = await deno("publish", "--dry-run", "--allow-dirty", "--no-check");
   assertEquals([success, output.match(/^(error|warning).*/gm)], [true, null], output);
   const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
-    path.slice(fileURLToPath(ROOT).length)
+    path.slice(ROOT.pathname.length)
   );
   const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
   assertEquals([...tops].toSorted(), [

@@ -23,8 +23,8 @@ testOnProcesses("a job has ended, though a process that it left behind keeps its
   Deno.kill(Number(/\d+/.exec(outcome?.failures ?? "")), "SIGKILL"); // throws unless it still runs
 });
 
-testOnProcesses("a job that may not skip has failed if it does", async () => {
-  const args = ["eval", "console.log('ok | 1 passed | 0 failed | 1 ignored')"];
+testOnProcesses("a job that may not skip has failed if its last line counts a skipped test", async () => {
+  const args = ["eval", "console.log('ok | 7 passed | 0 failed\\nok | 1 passed | 0 failed | 1 ignored')"];
   const job = { name: "skips", args, limitMs: 300_000 };
   const outcomes = await runJobs([job, { ...job, mayNotSkip: true }], 1);
   assertEquals(outcomes.map(({ isGood, failed }) => [isGood, failed]), [[true, 0], [false, 1]]);
