@@ -9,6 +9,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
+import { shellQuoted } from "../src/cli/shell_quoting.ts";
 import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
@@ -84,7 +85,7 @@ async function bundled(): Promise<string> {
 
 /** A file that is a shell script to the shell and a program to Deno: to the latter its head is two comments. */
 async function writeScript(path: string): Promise<void> {
-  const deno = Deno.execPath().replaceAll("'", `'\\''`);
+  const deno = shellQuoted(Deno.execPath());
   const flags = [
     "run",
     "--quiet",
@@ -112,7 +113,7 @@ function launcher(deno: string, flags: readonly string[]): string {
     `trap '' XFSZ`,
     // A node serves on though it writes to a terminal in the background, after `stty tostop`. Commands of the client obey it.
     `case "$1" in --*) trap '' TTOU ;; esac`,
-    `D='${deno}'`,
+    `D=${deno}`,
     // From 2.2 on Deno can parse the program, which then says itself what it needs.
     `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."[2-9].* | "deno 2."??.*) ;; ` +
     `*) fail 'it needs Deno ${OLDEST_DENO} or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,

@@ -32,7 +32,7 @@ const LONG_SIMULATIONS = [
   "sim_jobs_test.ts",
   "story_test.ts",
 ];
-/** They put bugs back. An engine that has run those is slower for all other seeds, so they share one of their own. */
+/** They put bugs back, and together take about as long as the other simulations. */
 const WITH_MUTANTS = [
   "mutants_test.ts",
   "scenario_mutants_test.ts",
@@ -132,7 +132,7 @@ const STAGES: readonly Stage[] = [
   ...(IS_ALL
     ? [{
       name: "the simulator",
-      // Few engines: each takes ten seconds to compile the simulator.
+      // Few engines: each has to compile the simulator anew.
       jobs: [
         groupJob("tests/sim, with bugs put back", WITH_MUTANTS.map((name) => `tests/sim/${name}`)),
         groupJob("tests/sim", testsIn("tests/sim", [...WITH_MUTANTS, "seeds_test.ts"])),

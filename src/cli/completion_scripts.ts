@@ -5,6 +5,7 @@
  * @module
  */
 import type { Option } from "./arguments.ts";
+import { shellQuoted } from "./shell_quoting.ts";
 
 /** The words that can follow certain commands. */
 export interface CompletionContext {
@@ -20,9 +21,9 @@ const PATHS = ["FILE", "DIR"];
 
 export function bashScript(contexts: readonly CompletionContext[]): string {
   const cases = contexts.map(({ after, words, options }) =>
-    `    ${quoted(after)})
-      words=${quoted(words.map(({ name }) => name).join(" "))}
-      options=${quoted(options.map(({ name }) => `--${name}`).join(" "))} ;;`
+    `    ${shellQuoted(after)})
+      words=${shellQuoted(words.map(({ name }) => name).join(" "))}
+      options=${shellQuoted(options.map(({ name }) => `--${name}`).join(" "))} ;;`
   );
   return `# Completion of drafty for bash. For this shell: source <(drafty completion bash)
 _drafty() {
@@ -44,9 +45,10 @@ complete -o default -F _drafty drafty
 }
 
 export function zshScript(contexts: readonly CompletionContext[]): string {
-  const described = (name: string, summary: string) => quoted(`${name}:${summary.replaceAll(":", "\\:")}`);
+  const described = (name: string, summary: string) =>
+    shellQuoted(`${name}:${summary.replaceAll(":", "\\:")}`);
   const cases = contexts.map(({ after, words, options }) =>
-    `    ${quoted(after)})
+    `    ${shellQuoted(after)})
       commands=(${words.map(({ name, summary }) => described(name, summary)).join(" ")})
       options=(${options.map(({ name, summary }) => described(`--${name}`, summary)).join(" ")}) ;;`
   );
@@ -75,10 +77,10 @@ export function fishScript(contexts: readonly CompletionContext[]): string {
   const lines = contexts.flatMap(({ after, words, options }) => {
     const start = `complete -c drafty -n "test (__drafty_subcommand) = '${after === "" ? "-" : after}'"`;
     return [
-      ...words.map(({ name, summary }) => `${start} -f -a ${quoted(name)} -d ${quoted(summary)}`),
+      ...words.map(({ name, summary }) => `${start} -f -a ${shellQuoted(name)} -d ${shellQuoted(summary)}`),
       ...options.map((option) => {
         const takes = option.value === undefined ? "" : isPath(option) ? " -r -F" : " -x";
-        return `${start} -l ${option.name}${takes} -d ${quoted(option.summary)}`;
+        return `${start} -l ${option.name}${takes} -d ${shellQuoted(option.summary)}`;
       }),
     ];
   });
@@ -133,7 +135,7 @@ function valueCompleter(contexts: readonly CompletionContext[], files: string): 
 }
 
 function knownSubcommands(contexts: readonly CompletionContext[]): string[] {
-  return contexts.filter(({ after }) => after !== "").map(({ after }) => quoted(after));
+  return contexts.filter(({ after }) => after !== "").map(({ after }) => shellQuoted(after));
 }
 
 function optionsWith(contexts: readonly CompletionContext[], has: (option: Option) => boolean): string[] {
@@ -143,9 +145,4 @@ function optionsWith(contexts: readonly CompletionContext[], has: (option: Optio
 
 function isPath({ value }: Option): boolean {
   return value !== undefined && PATHS.includes(value);
-}
-
-/** Quotes a text as one word. The result works in all three shells. */
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }

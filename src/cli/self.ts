@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { quoted } from "./words.ts";
+import { shellWord } from "./shell_quoting.ts";
 
 /** The permissions that a node of the demo and the console of a node need, and no others. */
 const PERMISSIONS = [
@@ -52,7 +52,7 @@ export function typedCommand(): string {
 
 function typedPath(path: string): string {
   const here = `${Deno.cwd()}/`;
-  return quoted(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
+  return shellWord(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The gate: many seeds with all faults, on all processors, and nothing may break. `DRAFTY_SEEDS` says how many.
+ * The gate: many seeds with all faults, and nothing may break. `DRAFTY_SEEDS` says how many.
  */
 import { assert, assertEquals } from "@std/assert";
 import { PROGRAM_PATH } from "../chaos/program.ts";
