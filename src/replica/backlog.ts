@@ -15,7 +15,7 @@ import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type NodeId, type RaftView } from "../raft/mod.ts";
 
-/** A backlog that is gone after this much work delays no write. */
+/** A backlog that is gone after this much work delays no write, unless it outgrows its limit. */
 const BURST_MS = 250;
 /** For how long a write waits if the leader may need it. */
 const NEEDED_MS = 100;
@@ -48,8 +48,9 @@ export class Backlog {
 
   /** Whether the next write should wait. */
   get comesFirst(): boolean {
-    if (this.#workedMs < BURST_MS || this.#dueBytes <= 0) return false;
-    return this.#neededMs < NEEDED_MS || this.#grownBytes > MAX_BYTES + 2 * this.#state.approximateBytes;
+    if (this.#dueBytes <= 0) return false;
+    if (this.#grownBytes > MAX_BYTES + 2 * this.#state.approximateBytes) return true;
+    return this.#workedMs >= BURST_MS && this.#neededMs < NEEDED_MS;
   }
 
   noteReceived(entries: readonly Entry[]): void {

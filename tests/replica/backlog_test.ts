@@ -77,6 +77,13 @@ Deno.test("a slow follower that is needed acknowledges within 100 ms, until it h
   assertLess(follower.backlog, 192 + 3 * WINDOW);
 });
 
+Deno.test("the limit of 192 MiB holds for a burst too: a quicker follower takes in more windows during one", () => {
+  const follower = new SlowFollower();
+  follower.msPerCommand = 3;
+  follower.feed(100, "with it");
+  assertLess(follower.backlog, 192 + 3 * WINDOW);
+});
+
 /** How many MiB a backlog has when a write first waits for more than 100 ms, while node 2 leads in term 1. */
 function limitWith(stateMebibytes: number, commits?: { from: number; term: number }): number {
   const backlog = new Backlog({ approximateBytes: stateMebibytes * MEBIBYTE.length });
