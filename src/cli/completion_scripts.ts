@@ -46,7 +46,7 @@ complete -o default -F _drafty drafty
 
 export function zshScript(contexts: readonly CompletionContext[]): string {
   const described = (name: string, summary: string) =>
-    shellQuoted(`${name}:${summary.replaceAll(":", "\\:")}`);
+    shellQuoted(`${name}:${summary.replace(/[:\\]/g, "\\$&")}`);
   const cases = contexts.map(({ after, words, options }) =>
     `    ${shellQuoted(after)})
       commands=(${words.map(({ name, summary }) => described(name, summary)).join(" ")})

@@ -4,9 +4,9 @@
  * @module
  */
 
-/** One word that means exactly this text. */
+/** One word that means exactly this text. Backslashes stand outside the quotes: within them, fish reads two as one. */
 export function shellQuoted(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
+  return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
 }
 
 /** The same for people to read: without quotes where none are needed. */

@@ -3,6 +3,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
 import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
 import { contextsOf } from "../../src/cli/completion_command.ts";
+import { shellQuoted } from "../../src/cli/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");
@@ -31,27 +32,35 @@ const ASK: Readonly<Record<string, string>> = {
 
 for (const [shell, script] of Object.entries(ASK)) {
   const isThere = isAllowed && await hasShell(shell);
-  Deno.test({
-    name: named(
-      `${shell} completes commands and options${isThere ? "" : ` (skipped: there is no ${shell} here)`}`,
-    ),
-    ignore: !isThere,
-    async fn() {
-      const path = Deno.makeTempFileSync({ prefix: "drafty-completion-" });
-      try {
-        Deno.writeTextFileSync(path, (await run("completion", shell)).out);
-        for (const [typed, offered] of OFFERS) {
-          const before = shell === "fish" ? ["--no-config", "-c", script] : ["-c", script, shell];
-          const { stdout } = await new Deno.Command(shell, { args: [...before, path, ...typed] }).output();
-          const lines = new TextDecoder().decode(stdout).trim().split("\n").sort();
-          assertEquals(lines, offered, typed.join(" "));
-        }
-      } finally {
-        Deno.removeSync(path);
+  const test = (does: string, fn: () => Promise<void>) =>
+    Deno.test({
+      name: named(`${shell} ${does}${isThere ? "" : ` (skipped: there is no ${shell} here)`}`),
+      ignore: !isThere,
+      fn,
+    });
+
+  test("completes commands and options", async () => {
+    const path = Deno.makeTempFileSync({ prefix: "drafty-completion-" });
+    try {
+      Deno.writeTextFileSync(path, (await run("completion", shell)).out);
+      for (const [typed, offered] of OFFERS) {
+        const lines = (await printedBy(shell, script, [path, ...typed])).trim().split("\n").sort();
+        assertEquals(lines, offered, typed.join(" "));
       }
-    },
+    } finally {
+      Deno.removeSync(path);
+    }
+  });
+
+  test("reads a quoted text as it was written", async () => {
+    const text = String.raw`o'neil "$HOME" \xNN, \\ and \' (*)`;
+    assertEquals(await printedBy(shell, `printf %s ${shellQuoted(text)}`), text);
   });
 }
+
+Deno.test("zsh gets each backslash of a description twice, because it takes one away", async () => {
+  assertStringIncludes((await run("completion", "zsh")).out, shellQuoted(String.raw` \\xNN `).slice(1, -1));
+});
 
 Deno.test("whatever help knows can be completed", () => {
   const client = contextsOf({ commands: COMMANDS, node: NODE_COMMAND }).find(({ after }) =>
@@ -65,6 +74,12 @@ Deno.test("a shell that is not known is refused with those that are", async () =
   assertEquals(exitCode, 2);
   assertStringIncludes(err, "give bash, zsh, fish");
 });
+
+async function printedBy(shell: string, script: string, words: readonly string[] = []): Promise<string> {
+  const before = shell === "fish" ? ["--no-config", "-c", script] : ["-c", script, shell];
+  const { stdout } = await new Deno.Command(shell, { args: [...before, ...words] }).output();
+  return new TextDecoder().decode(stdout);
+}
 
 async function hasShell(shell: string): Promise<boolean> {
   try {
