@@ -187,6 +187,11 @@ const BANS: readonly {
     pattern: /\b(TODO|FIXME|XXX)\b/,
     why: "what is left to do is an issue, not a comment",
   },
+  {
+    folders: ["src", "tests", "tools", "bench"],
+    pattern: /(import\.meta\.url|\bROOT)\)\.pathname\b/,
+    why: "the URL of a checkout has %20 where its path has a blank; fileURLToPath knows that",
+  },
   { folders: ["tests"], pattern: /\.only\(/, why: "all tests run" },
 ];
 
