@@ -12,7 +12,14 @@ import type { ReplicatedState } from "../machine/mod.ts";
 import type { NodeInside } from "../metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import { Replica, type ReplicaEvent, sentenceOfEvent } from "../replica/mod.ts";
-import { type Cluster, isSameCluster, machineOf, STRANGER_NOTICE, Strangers } from "../replica/strangers.ts";
+import {
+  type Cluster,
+  isSameCluster,
+  machineOf,
+  STRANGER_NOTICE,
+  strangerMemoryMs,
+  Strangers,
+} from "../replica/strangers.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import { type ClientAsker, ClientListener } from "./client_listener.ts";
 import { ConsoleDoor } from "./console_door.ts";
@@ -74,7 +81,7 @@ export class Node {
   readonly #narrator: Narrator;
   readonly #sightings: Sightings;
   readonly #consoleDoor: ConsoleDoor | undefined;
-  readonly #strangers = new Strangers();
+  readonly #strangers: Strangers;
   /** Names the state machine in each envelope, unless it is the key-value store. */
   readonly #machineHeader: Uint8Array | undefined;
   #isPinChecked = false;
@@ -87,6 +94,7 @@ export class Node {
     this.#parts = parts;
     this.#platform = platform;
     const { config, serverMsgs = config.logsMessages, clientMsgs = config.logsMessages } = options;
+    this.#strangers = new Strangers(strangerMemoryMs(config.electionTimeoutMs));
     this.#narrator = new Narrator({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
       turn: () => this.#loop.turn,
@@ -223,22 +231,19 @@ export class Node {
     if (this.#ending.hasEnded) return;
     const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-    const theirs = this.#strangers.heardStranger(envelope.from, envelope, {
-      voters,
-      hasLeader: leader !== 0,
-    });
-    if (theirs !== undefined) {
+    const nowMs = this.#platform.now();
+    if (this.#strangers.heardStranger(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
       return this.#ending.fail(
-        isSameCluster(theirs, this.#cluster)
+        isSameCluster(envelope, this.#cluster)
           ? withAnotherMachine(this.#options, {
             own: this.#replica.store.machineName,
             theirs: machineOf(envelope),
             hasEntries: lastLogIndex > 0,
           })
-          : inAnotherCluster(this.#options, this.#cluster, theirs),
+          : inAnotherCluster(this.#options, this.#cluster, envelope),
       );
     }
-    if (!this.#strangers.mayTell(message, this.#platform.now())) return;
+    if (!this.#strangers.mayTell(message, nowMs)) return;
     const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
     this.#links.sendToStranger(envelope, notice);
   }

@@ -11,12 +11,23 @@
  * if it finds strangers at the addresses of most of its own voters. Then it ends. Where it is half against half, nobody
  * can tell who is wrong: both sides refuse each other, say so, and stay.
  *
+ * Only strangers that have spoken lately count. Followers say nothing to each other, so a node does not learn that a
+ * member has its address back. Else a stranger of last year and one of today would end a node that the cluster needs.
+ *
  * @module
  */
 import { KEY_VALUE_NAME, machineNameIn, type PeerEnvelope, type PeerMessage } from "../../packraft/mod.ts";
 
 /** How often this node tells strangers that they belong to another cluster. */
 const TELL_EVERY_MS = 100;
+
+/** A node without a leader asks all voters in each election timeout. One of their answers may get lost. */
+const TIMEOUTS_REMEMBERED = 2;
+
+/** For how long a stranger counts after its last message. */
+export function strangerMemoryMs(electionTimeoutMs: { readonly max: number }): number {
+  return TIMEOUTS_REMEMBERED * electionTimeoutMs.max;
+}
 
 /** The message for a stranger. All that the stranger needs to learn is in the envelope. */
 export const STRANGER_NOTICE = { type: "LifeNotice", term: 0, life: 0, hasForgotten: false } as const;
@@ -48,22 +59,27 @@ export interface OwnCluster {
 }
 
 export class Strangers {
-  /** By the node id that they claim. */
-  readonly #strangers = new Map<number, Cluster>();
+  readonly #memoryMs: number;
+  /** When a stranger last spoke, by the node id that it claimed. */
+  readonly #heardMs = new Map<number, number>();
   #toldMs = -Infinity;
+
+  constructor(memoryMs: number) {
+    this.#memoryMs = memoryMs;
+  }
 
   /** A node of this cluster speaks: there is no stranger in its place any more. */
   heardOwn(node: number): void {
-    if (this.#strangers.size > 0) this.#strangers.delete(node);
+    if (this.#heardMs.size > 0) this.#heardMs.delete(node);
   }
 
-  /** Somebody speaks as `node` of another cluster. Returns that cluster if this node is the one in the wrong place. */
-  heardStranger(node: number, cluster: Cluster, { voters, hasLeader }: OwnCluster): Cluster | undefined {
+  /** Somebody speaks as `node` of another cluster. Returns whether this node is the one in the wrong place. */
+  heardStranger(node: number, { voters, hasLeader }: OwnCluster, nowMs: number): boolean {
     // Anyone may claim to be anybody: only members are counted.
-    if (!voters.includes(node)) return undefined;
-    this.#strangers.set(node, { clusterId: cluster.clusterId, clusterUid: cluster.clusterUid });
-    const left = voters.filter((voter) => !this.#strangers.has(voter)).length;
-    return hasLeader || 2 * left >= voters.length ? undefined : cluster;
+    if (!voters.includes(node)) return false;
+    this.#heardMs.set(node, nowMs);
+    const taken = voters.filter((voter) => nowMs - (this.#heardMs.get(voter) ?? -Infinity) <= this.#memoryMs);
+    return !hasLeader && 2 * taken.length > voters.length;
   }
 
   /**

@@ -26,6 +26,7 @@ import { Impostor, type ImpostorWorld } from "./impostor.ts";
 import { DATA_PATH } from "./machine.ts";
 import { isMajority } from "./membership.ts";
 import type { Random } from "../platform/virtual/random.ts";
+import { strangerMemoryMs } from "../replica/strangers.ts";
 import type { Soundness } from "./soundness.ts";
 
 const KINDS = [
@@ -79,6 +80,8 @@ export class Directories {
   /** The own directory of a node that has been given a wrong one. */
   readonly #own = new Map<NodeId, SimDirectory | undefined>();
   readonly #impostors = new Map<NodeId, Impostor>();
+  /** The impostor that came or went last. */
+  #lastImpostor: { readonly node: NodeId; readonly atMs: number } | undefined;
   readonly #random: Random;
 
   constructor(world: DirectoriesWorld, random: Random) {
@@ -130,6 +133,7 @@ export class Directories {
       case "impostor":
         // One at a time: two out of three would find that the third one is in the wrong place.
         if (!fault.isThere) return this.#impostors.has(fault.node);
+        if (this.#isOtherImpostorRemembered(fault.node)) return false;
         if (isChanging || this.#impostors.size > 0 || !soundness.sound.includes(fault.node)) return false;
         // A node that has never heard of its cluster would take any other for it.
         return nodes.every((node) =>
@@ -163,6 +167,7 @@ export class Directories {
       case "impostor":
         this.#impostors.get(fault.node)?.end();
         this.#impostors.delete(fault.node);
+        this.#lastImpostor = { node: fault.node, atMs: this.#world.queue.nowMs };
         if (!fault.isThere) return;
         this.#world.machine(fault.node).kill();
         this.#impostors.set(fault.node, new Impostor(fault.node, this.#world, this.#random));
@@ -171,6 +176,14 @@ export class Directories {
         if (fault.flag === "isRejoining") this.#world.soundness.forgets(fault.node);
         this.#world.machine(fault.node).flags[fault.flag] = fault.isLeft;
     }
+  }
+
+  /** Whether a node may still count an impostor in another place than this one. It cannot tell that a message is late. */
+  #isOtherImpostorRemembered(node: NodeId): boolean {
+    const { queue, settings } = this.#world;
+    const last = this.#lastImpostor;
+    return last !== undefined && last.node !== node &&
+      queue.nowMs - last.atMs < NOTICES_ARRIVE_WITHIN_MS + strangerMemoryMs(settings.electionTimeoutMs);
   }
 
   #exchange(node: NodeId): void {

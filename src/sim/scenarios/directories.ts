@@ -346,6 +346,27 @@ export const DIRECTORY_SCENARIOS = [
     c.expectSame("x", c.get("x"), "2");
   }),
 
+  scenario("strangers-one-after-the-other", {
+    nodes: 3,
+    says: "a stranger who has long gone does not make a majority with the next one",
+    source: "a directory or an address that was taken over from another cluster",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "1");
+    c.settle();
+    const first = c.directories.replaceByStranger(2);
+    c.advance(3_000);
+    first.goAway();
+    c.restart(2); // a follower, which has nothing to say to node 3
+    c.advance(10_000);
+    c.isolate(2);
+    c.directories.replaceByStranger(1);
+    c.advance(3_000);
+    c.expect("node 3 does not take itself for the one in the wrong place", c.isUp(3));
+    c.heal();
+    c.put("x", "2");
+  }),
+
   scenario("new-life-needs-the-others", {
     nodes: 3,
     says:
