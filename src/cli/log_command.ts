@@ -115,9 +115,12 @@ function textOfRecord(record: InspectedRecord, machine: string): string {
   const { content } = record;
   switch (content.type) {
     case "hardState": {
-      const { currentTerm, votedFor, life } = content.hardState;
+      const { currentTerm, votedFor, life, isVouchedFor } = content.hardState;
       const since = life === undefined ? "" : `, in the life that began with entry ${life}`;
-      return `term ${currentTerm}, ${votedFor === 0 ? "no vote" : `vote for node ${votedFor}`}${since}`;
+      const vouched = isVouchedFor ? ", begun by --new-cluster" : "";
+      return `term ${currentTerm}, ${
+        votedFor === 0 ? "no vote" : `vote for node ${votedFor}`
+      }${since}${vouched}`;
     }
     case "mark":
       return `written at ${

@@ -48,7 +48,6 @@ import { maybeAcceptFiles } from "./moved_cluster.ts";
 import { maybeBeginCluster } from "./new_cluster.ts";
 import { isElsewhere, isNewLife, maybeBeginLife } from "./new_lives.ts";
 import {
-  becomeRejoining,
   configurationsInPlay,
   hasWaited,
   learnersToAsk,
@@ -284,33 +283,6 @@ function beginLife(
   }
   becomeFollower(state, state.currentTerm, 0, `node ${leader} has let it begin anew`);
   state.outbox.tell({ kind: "rejoined", term: state.currentTerm });
-}
-
-/**
- * A server began because an operator said that the cluster is new. Now it hears of a past before it has taken part in
- * anything: the operator's word was wrong. Somebody may have left the option in a unit file, and the disk was lost
- * since.
- */
-export function maybeDoubtVouching(state: ServerState, message: PeerMessage): void {
-  if (!state.isVouchedFor) return;
-  if (state.log.lastIndex > 0) return void (state.isVouchedFor = false);
-  if (state.rules.mayBeNew(true, tellsOfPast(message))) return;
-  state.isVouchedFor = false;
-  becomeRejoining(state, "new", "the cluster has a past, though it was told that it is new");
-}
-
-function tellsOfPast(message: PeerMessage): boolean {
-  switch (message.type) {
-    case "PreVoteRequest":
-    case "RequestVoteRequest":
-      return message.lastLogIndex > 0;
-    case "AppendEntriesRequest":
-      return message.prevLogIndex > 0 || message.leaderCommit > 0;
-    case "InstallSnapshotRequest":
-      return true;
-    default:
-      return false;
-  }
 }
 
 /** The newest committed configuration, and the newest of all if that is another: what others are told. */

@@ -38,7 +38,6 @@ import {
   handleRejoinRequest,
   handleRejoinResponse,
   handleWhileRejoining,
-  maybeDoubtVouching,
   REJOIN_REASONS,
 } from "./rejoin.ts";
 import { becomeRejoining, toldAddressOf } from "./rejoin_role.ts";
@@ -74,6 +73,7 @@ import {
   handleTransfer,
   maybeEndTransfer,
 } from "./transfer.ts";
+import { maybeDoubtVouching } from "./new_cluster.ts";
 import type { RaftOptions } from "./options.ts";
 import { becomeFollower } from "./transitions.ts";
 import { type RaftView, viewOf } from "./view.ts";
@@ -367,7 +367,7 @@ export class RaftServer {
       default:
         break;
     }
-    maybeDoubtVouching(state, message);
+    maybeDoubtVouching(state, from, message);
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
     if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);

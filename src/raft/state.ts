@@ -74,7 +74,7 @@ export class ServerState {
   waitsInDebt = 0;
   readonly rivals: Rivals;
   /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
-  isVouchedFor = false;
+  isVouchedFor: boolean;
   /** Since the start of this life, by the clock that measures ages (`ages.ts`). */
   steadyMs = 0;
   /** All writes that were answered before the clock showed this are applied here; undefined if that was never so. */
@@ -98,6 +98,7 @@ export class ServerState {
     this.votedFor = recovered.hardState.votedFor;
     this.life = recovered.hardState.life ?? 0;
     this.owedEnd = recovered.hardState.owedEnd;
+    this.isVouchedFor = recovered.hardState.isVouchedFor === true && this.log.lastIndex === 0;
     this.snapshot = recovered.snapshot;
     // What a snapshot stands for is committed, and the state machine was restored from it.
     this.commitIndex = Math.max(this.snapshot.index, Math.min(recovered.commitIndex, this.log.lastIndex));
@@ -214,6 +215,7 @@ export class ServerState {
   beginLife(term: number, leader: NodeId, life: number): void {
     this.life = life;
     this.owedEnd = undefined;
+    this.isVouchedFor = false;
     // Its disk may know of this term or a later one. No server goes back, and a vote that the disk knows stays as it
     // was. In a later term the server may have forgotten its vote: there it records one for itself, so that nobody else
     // gets one.
@@ -224,12 +226,13 @@ export class ServerState {
   }
 
   #persistHardState(): void {
-    const { currentTerm, votedFor, life, owedEnd } = this;
+    const { currentTerm, votedFor, life, owedEnd, isVouchedFor } = this;
     this.outbox.persistHardState({
       currentTerm,
       votedFor,
       ...(life === 0 ? {} : { life }),
       ...(owedEnd === undefined ? {} : { owedEnd }),
+      ...(isVouchedFor ? { isVouchedFor } : {}),
     });
   }
 

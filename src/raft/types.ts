@@ -54,6 +54,11 @@ export interface HardState {
    * who lacks it. Absent if that has never been so in this life.
    */
   readonly owedEnd?: LogPosition;
+  /**
+   * The node began on an operator's word that the cluster is new, which may be wrong (`new_cluster.ts`). It counts only
+   * while the log is empty.
+   */
+  readonly isVouchedFor?: true;
 }
 
 /** A place in the log: an index and the term of the entry there. 0 and 0 for the place before the first. */

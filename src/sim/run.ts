@@ -175,7 +175,7 @@ function coreOf(world: World, random: Random): NodeId[] {
   const isForAll = random.chance(0.3) || world.membership.isChanging;
   const isEnough = (nodes: readonly NodeId[]) => isMajority(nodes, inPlay);
   // Even if nothing was ever committed: a node that has not begun cannot tell that from a disk that it has lost.
-  const sound = world.soundness.sound.filter((node) => !world.checker.diskOf(node).isBlank);
+  const sound = world.soundness.sound.filter((node) => !world.soundness.isOutside(node));
   // Files that were copied may not say that a removal is committed. Then the removed node has to answer too.
   if (!isEnough(sound)) {
     return world.nodes.filter((node) => members.includes(node) || world.machine(node).isUp);

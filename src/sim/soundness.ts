@@ -46,7 +46,7 @@ export class Soundness {
     return this.#world.nodes.filter((node) => {
       const { condition, flags } = this.#world.machine(node);
       // The others have begun without it: it needs their help as if it had forgotten everything.
-      const isLate = checker.committedUpTo > 0 && checker.diskOf(node).isBlank;
+      const isLate = checker.committedUpTo > 0 && this.isOutside(node);
       return !this.#forgetful.has(node) && !isLate && !flags.isRejoining &&
         (condition === "up" || condition === "down");
     });
@@ -55,6 +55,12 @@ export class Soundness {
   /** Nodes that hold nothing by which they could tell that the cluster has a past. */
   get notBegun(): NodeId[] {
     return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
+  }
+
+  /** Whether a node has to begin a new life if it hears of a past: its disk is empty, or it is only vouched for. */
+  isOutside(node: NodeId): boolean {
+    const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
+    return isBlank || (hardState.isVouchedFor === true && durable.length === 0);
   }
 
   /** Whether a node knows which cluster is its own, and will not forget it. */

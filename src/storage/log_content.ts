@@ -134,12 +134,15 @@ function readContent(type: number, reader: ByteReader): RecordContent {
   switch (type) {
     case RECORD_TYPE.hardState: {
       const [currentTerm, votedFor, life] = [reader.varint(), reader.varint(), reader.varint()];
-      const owedEnd = reader.remaining === 0 ? undefined : { index: reader.varint(), term: reader.varint() };
+      const owedEnd = reader.remaining < 2 ? undefined : { index: reader.varint(), term: reader.varint() };
+      const isVouchedFor = reader.remaining === 1;
+      if (isVouchedFor && reader.varint() !== 1) throw new Contradiction("1 B after the record's content");
       const hardState = {
         currentTerm,
         votedFor,
         ...(life === 0 ? {} : { life }),
         ...(owedEnd === undefined ? {} : { owedEnd }),
+        ...(isVouchedFor ? { isVouchedFor } : {}),
       };
       return { type: "hardState", hardState };
     }

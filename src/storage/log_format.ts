@@ -16,7 +16,7 @@
  *        4  body CRC: CRC-32 of body, zeros and end mark, seeded by the CRC at 20 (and so by the header)
  *
  * body of a hard state: varint currentTerm, varint votedFor, varint life; if it has an owedEnd, varint index and
- *                       varint term of that
+ *                       varint term of that; if the node is vouched for, one byte 01
  * body of an entry:     ENTRY of packraft; replaces the entry at its index and all after it
  * body of a sealed:     varint last index, then as a mark; written at a clean stop, when all before it was synced
  * body of a mark:       varint commitIndex, which the log reaches without what follows; varint the time by the clock that
@@ -113,6 +113,7 @@ export class RecordFormat {
       writer.varint(state.owedEnd.index);
       writer.varint(state.owedEnd.term);
     }
+    if (state.isVouchedFor) writer.varint(1);
     return this.#finish(writer, start, place.fileOffset);
   }
 

@@ -1,6 +1,6 @@
 /** A server that may have forgotten something (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
-import type { RaftEvent } from "../../src/raft/mod.ts";
+import type { Entry, PeerMessage, RaftEvent } from "../../src/raft/mod.ts";
 import { Forgetful, type ForgetfulOptions, withLife } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
 import {
@@ -167,6 +167,34 @@ Deno.test("one that began because it was told that the cluster is new goes back 
   node.receive(2, appendRequest({ term: 1, entries: [noop(1, 1)] }));
   node.receive(2, appendRequest({ term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1 }));
   assertEquals([node.view.role, node.view.commitIndex], ["follower", 1]);
+});
+
+Deno.test("a node is vouched for, on its disk too, only if it began without the answers of all", () => {
+  const hardStateWith = (answering: number[]) => {
+    const node = new Forgetful("new", { isNewCluster: true });
+    for (const other of answering) node.answer(other, 0, "new");
+    node.wait(ELECTION_MAX_MS);
+    return node.persisted.at(-1)?.hardState;
+  };
+  assertEquals(hardStateWith([2]), { currentTerm: 0, votedFor: 0, isVouchedFor: true });
+  assertEquals(hardStateWith([2, 3]), { currentTerm: 0, votedFor: 0 });
+});
+
+Deno.test("after a restart, a node that is vouched for doubts all entries but the first of the leader that it elected", () => {
+  const roleAfter = (from: number, message: PeerMessage, entries: Entry[] = []) => {
+    const node = new Forgetful("whole", {
+      hardState: { currentTerm: 2, votedFor: 2, isVouchedFor: true },
+      entries,
+    });
+    node.receive(from, message);
+    return node.view.role;
+  };
+  const heartbeat = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2 });
+  for (const message of [preVoteRequest(3, 2, 2), heartbeat]) {
+    assertEquals([roleAfter(2, message), roleAfter(3, message)], ["follower", "rejoining"]);
+    assertEquals(roleAfter(3, message, [noop(1, 2)]), "follower", "with an entry it has taken part");
+  }
+  assertEquals(roleAfter(2, { ...heartbeat, leaderCommit: 2 }), "rejoining");
 });
 
 Deno.test("a node alone is new when nobody has spoken to it for an election timeout, and does not come back from damage", () => {

@@ -162,6 +162,17 @@ Deno.test("DataDirectory.open() refuses another cluster's and another node's dir
   assertMatch(node.message, /belongs to node 2, this is node 3/);
 });
 
+Deno.test("that a node is vouched for is kept, with and without an end that it owes", () => {
+  for (const owed of [{}, { owedEnd: { index: 1, term: 1 } }]) {
+    const disk = makeDisk();
+    const hardState = { currentTerm: 1, votedFor: 2, ...owed, isVouchedFor: true } as const;
+    const { storage } = open(disk);
+    storage.append(persist(hardState));
+    storage.close();
+    assertEquals(open(disk).storage.recovered.hardState, hardState);
+  }
+});
+
 Deno.test("a copy is noticed at every start, until the node has said with which term or life it goes on", () => {
   const disk = makeDisk();
   const first = open(disk).storage;

@@ -84,6 +84,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "stands-without-its-life": { scenario: "begun-and-behind", breaks: "leader-completeness" },
   "copies-are-believed": { scenario: "backup-put-back", breaks: "leader-completeness" },
   "rollback-is-not-told": { scenario: "image-put-back", breaks: "expectation" },
+  "vouching-forgotten": { scenario: "vouched-for-and-restarted", breaks: "leader-completeness" },
   "operator-is-believed": { scenario: "flags-left", breaks: "leader-completeness" },
   "rejoin-asks-a-majority": { scenario: "moved-cluster", breaks: "expectation" },
   "rejoins-in-the-newest-term": { scenario: "vote-before-a-move", breaks: "one-vote-per-term" },

@@ -95,6 +95,18 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     scenario: "flags-left",
   },
   {
+    name: "vouching-forgotten",
+    summary: "a node that began by --new-cluster forgets that when it restarts, and votes like the others",
+    origin: "drafty: it knew that only in memory",
+    hooks: () => ({
+      recover: ({ hardState: { isVouchedFor: _, ...hardState }, ...recovered }) => ({
+        ...recovered,
+        hardState,
+      }),
+    }),
+    scenario: "vouched-for-and-restarted",
+  },
+  {
     name: "rejoin-asks-a-majority",
     summary: "a cluster that was moved goes on when a majority has said what it has",
     origin: "Viewstamped Replication Revisited, 4.3, taken over to Raft as it stands",

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { beginningOf } from "../beginnings.ts";
 import { scenario } from "../scenario.ts";
 import { hasEntries } from "./filters.ts";
 
@@ -93,39 +92,6 @@ export const DIRECTORY_SCENARIOS = [
     c.expectSame("the leader", c.leader, 1);
     c.crash(1);
     c.expectSame("x", c.get("x"), "5");
-  }),
-
-  scenario("flags-left", {
-    nodes: 3,
-    says:
-      "--new-cluster and --rejoin, left in a unit file for every start, make nobody forget what the others know",
-    source: "a unit file that was written for the first start",
-  }, (c) => {
-    for (const node of c.nodes) c.directories.leaveFlag(node, "isNewCluster");
-    c.elect(1);
-    c.put("x", "0");
-    c.cutPower(...c.nodes);
-    c.restart(...c.nodes);
-    c.expectSame("x after a restart of all", c.get("x"), "0");
-    c.elect(1);
-    c.settle();
-    c.crash(3);
-    c.put("x", "1", { at: 1 });
-    c.wipe(2);
-    c.crash(1);
-    c.restart(2, 3);
-    c.advance(3_000);
-    c.expectSame("the leader of one node that lacks a write, and one that has forgotten it", c.leader, 0);
-    c.restart(1);
-    c.until("node 2 has everything again", () => c.hasCaughtUp(2));
-    c.expectSame("x", c.get("x"), "1");
-
-    c.directories.leaveFlag(2, "isRejoining");
-    for (let round = 0; round < 3; round++) {
-      c.restart(2);
-      c.until("node 2 is back", () => c.hasCaughtUp(2));
-      c.put("x", `${round}`);
-    }
   }),
 
   scenario("moved-cluster", {
@@ -413,27 +379,5 @@ export const DIRECTORY_SCENARIOS = [
     c.restart(1);
     c.until("node 3 has everything again", () => c.hasCaughtUp(3));
     c.expectSame("x", c.get("x"), "1");
-  }),
-
-  scenario("founder-starts-anew", {
-    nodes: 1,
-    says:
-      "the first node of a cluster that has grown founds no second one, though it is told that all is new",
-    source: "drafty",
-    settings: { spares: 2 },
-  }, (c) => {
-    c.elect(1);
-    c.put("x", "old");
-    for (const node of [2, 3]) {
-      c.members.add(node);
-      c.until(`node ${node} votes`, () => c.members.votersOf(1).includes(node));
-    }
-    c.settle();
-    c.directories.leaveFlag(1, "isNewCluster");
-    c.wipe(1);
-    c.advance(2_000);
-    c.members.startWith(1, beginningOf(1));
-    c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
-    c.expectSame("x", c.get("x", { at: 1 }), "old");
   }),
 ];

@@ -7,6 +7,7 @@ import type { Scenario } from "../scenario.ts";
 import { DEPARTURE_SCENARIOS } from "./departures.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
+import { FLAG_SCENARIOS } from "./flags.ts";
 import { MEMBER_SCENARIOS } from "./members.ts";
 import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
@@ -35,6 +36,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...PROGRAM_SCENARIOS,
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
+  ...FLAG_SCENARIOS,
   ...QUESTION_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
   ...UNLOADED_SCENARIOS,

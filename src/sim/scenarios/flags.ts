@@ -1,0 +1,113 @@
+/**
+ * Scenarios of options that are meant for one start: `--new-cluster` and `--rejoin`.
+ *
+ * @module
+ */
+import { beginningOf } from "../beginnings.ts";
+import { scenario } from "../scenario.ts";
+import { hasEntries } from "./filters.ts";
+
+export const FLAG_SCENARIOS = [
+  scenario("flags-left", {
+    nodes: 3,
+    says:
+      "--new-cluster and --rejoin, left in a unit file for every start, make nobody forget what the others know",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    for (const node of c.nodes) c.directories.leaveFlag(node, "isNewCluster");
+    c.elect(1);
+    c.put("x", "0");
+    c.cutPower(...c.nodes);
+    c.restart(...c.nodes);
+    c.expectSame("x after a restart of all", c.get("x"), "0");
+    c.elect(1);
+    c.settle();
+    c.crash(3);
+    c.put("x", "1", { at: 1 });
+    c.wipe(2);
+    c.crash(1);
+    c.restart(2, 3);
+    c.advance(3_000);
+    c.expectSame("the leader of one node that lacks a write, and one that has forgotten it", c.leader, 0);
+    c.restart(1);
+    c.until("node 2 has everything again", () => c.hasCaughtUp(2));
+    c.expectSame("x", c.get("x"), "1");
+
+    c.directories.leaveFlag(2, "isRejoining");
+    for (let round = 0; round < 3; round++) {
+      c.restart(2);
+      c.until("node 2 is back", () => c.hasCaughtUp(2));
+      c.put("x", `${round}`);
+    }
+  }),
+
+  scenario("vouched-for-and-restarted", {
+    nodes: 3,
+    says: "a node that lost its disk, and began alone by --new-cluster, elects nobody after a restart either",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    c.isolate(2);
+    c.put("x", "1");
+    c.crash(1);
+    c.directories.leaveFlag(3, "isNewCluster");
+    c.wipe(3);
+    c.restart(3);
+    c.until("node 3 has begun", () => c.role(3) === "preCandidate");
+    // The first restart comes before it has heard of the past, and the second after that.
+    for (let round = 0; round < 2; round++) {
+      c.restart(3);
+      c.heal();
+      c.advance(3_000);
+      c.expectSame("the leader of one node that lacks a write, and one that has forgotten it", c.leader, 0);
+    }
+    c.restart(1);
+    c.until("node 3 has everything again", () => c.hasCaughtUp(3));
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("first-append-missed", {
+    nodes: 3,
+    says: "two of three that began by --new-cluster go on, though one has missed the first entries",
+    source: "drafty",
+    settings: { hasBegun: false },
+  }, (c) => {
+    c.crash(...c.nodes);
+    c.advance(100); // nobody is to hear of node 3
+    const entries = c.drop(hasEntries);
+    for (const node of [1, 2]) {
+      c.directories.leaveFlag(node, "isNewCluster");
+      c.restart(node);
+    }
+    c.until("one of the two leads", () => c.leader !== 0);
+    c.advance(200); // heartbeats speak of the entries
+    c.restart(1, 2);
+    entries.end();
+    c.put("x", "1");
+    c.restart(3);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+  }),
+
+  scenario("founder-starts-anew", {
+    nodes: 1,
+    says:
+      "the first node of a cluster that has grown founds no second one, though it is told that all is new",
+    source: "drafty",
+    settings: { spares: 2 },
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "old");
+    for (const node of [2, 3]) {
+      c.members.add(node);
+      c.until(`node ${node} votes`, () => c.members.votersOf(1).includes(node));
+    }
+    c.settle();
+    c.directories.leaveFlag(1, "isNewCluster");
+    c.wipe(1);
+    c.advance(2_000);
+    c.members.startWith(1, beginningOf(1));
+    c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
+    c.expectSame("x", c.get("x", { at: 1 }), "old");
+  }),
+];
