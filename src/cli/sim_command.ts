@@ -10,12 +10,13 @@ import { MUTANTS } from "../sim/mutants/mod.ts";
 import { runMutant } from "../sim/mutants/run.ts";
 import { type RunOptions, type RunResult, runSeed } from "../sim/run.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../sim/scenarios/mod.ts";
+import { stormOf } from "../sim/storm.ts";
 import { titleOf } from "../sim/story.ts";
 import { jsonLine } from "./json.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 import { type CliIo, ClosedPipe } from "./io.ts";
-import { HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
+import { argumentsOfRun, HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
 import { breather, type Progress, progressOn } from "./sim_progress.ts";
 import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
 import { runShared } from "./sim_jobs.ts";
@@ -136,6 +137,7 @@ function headOf(options: SimOptions): string {
       : `${mutant === undefined ? "" : "up to "}${seeds} seeds from ${firstSeed}`,
   ];
   if (nodes !== undefined) lines[0] += `, ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
+  if (options.hasStorm) lines[0] += seeds === 1 ? ", in a storm" : ", in storms";
   if (options.hasLibrary) lines[0] += ", through the promises of the client";
   if (mutant !== undefined) lines.push(`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`);
   if (scenario !== undefined) {
@@ -156,11 +158,11 @@ function runnerOf(options: SimOptions): Runner {
     runScenario(scenario, seed, { records, ...(mutant === undefined ? {} : { mutant }) });
 }
 
-function runOptionsOf({ mutant, nodes }: SimOptions, seed: number): RunOptions {
+function runOptionsOf({ mutant, nodes, hasStorm }: SimOptions, seed: number): RunOptions {
   return {
     seed,
     ...(mutant === undefined ? {} : { mutant }),
-    ...(nodes === undefined ? {} : { override: { nodes } }),
+    override: { ...(hasStorm ? stormOf(seed) : {}), ...(nodes === undefined ? {} : { nodes }) },
   };
 }
 
@@ -190,13 +192,8 @@ async function failuresOf(
     (others.length === 0 ? "" : `\nAlso:\n${failedList(others, replay)}`);
 }
 
-function replayOf({ nodes, mutant, scenario, hasLibrary }: SimOptions, seed: number): string {
-  const parts = [`drafty sim --seed ${seed}`];
-  if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
-  if (scenario !== undefined) parts.push(`--scenario ${scenario.name}`);
-  if (mutant !== undefined) parts.push(`--bug ${mutant.name}`);
-  if (hasLibrary) parts.push("--library");
-  return parts.join(" ");
+function replayOf(options: SimOptions, seed: number): string {
+  return [`drafty sim --seed ${seed}`, ...argumentsOfRun(options)].join(" ");
 }
 
 // ---------------------------------------------------------------------------------------- the museum
@@ -228,7 +225,7 @@ function listScenarios(io: CliIo, isJson: boolean): number {
 
 /** Runs each known bug in turn. */
 async function runMutants(given: Arguments, io: CliIo): Promise<number> {
-  const clash = given.flags.has("library") ? "library" : [...given.values.keys()][0];
+  const clash = ["library", "storm"].find((flag) => given.flags.has(flag)) ?? [...given.values.keys()][0];
   if (clash !== undefined) throw new UsageError(`--${clash} does not go with --mutants; leave it out`);
   const isJson = given.flags.has("json");
   const progress = await progressOn(io, MUTANTS.length, isJson);

@@ -9,7 +9,8 @@ export const SIM_COMMAND: Command = {
   name: "sim",
   summary: "run the cluster in a simulated world that breaks it",
   usage: [
-    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--library | --scenario NAME] [--json]",
+    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--storm] [--library] [--json]",
+    "sim [--seed S] [--seeds N] [--jobs N] --scenario NAME [--json]",
     "sim [--seed S] [--scenario NAME] [--bug NAME] [--columns] [--trace FILE]",
     "sim --mutants [--json]",
   ],
@@ -36,6 +37,7 @@ export const SIM_COMMAND: Command = {
       value: "NAME",
       summary: "put a bug back and see what comes of it; --bug list shows all",
     },
+    { name: "storm", summary: "let a few kinds of faults strike up to 200 times a minute" },
     { name: "library", summary: "run the client through its promises, as programs do: slower" },
     { name: "columns", summary: "tell a story with a column for each node, and the logs under it" },
     {
@@ -60,6 +62,7 @@ Exit codes: 0 all held, 1 a seed failed (with --bug: the bug was noticed; with -
   examples: [
     "drafty sim",
     "drafty sim --seeds 2000 --jobs 4",
+    "drafty sim --storm",
     "drafty sim --seed 42 --trace run.txt",
     "drafty sim --bug votes-twice",
     "drafty sim --bug commits-old-terms --columns",

@@ -11,7 +11,7 @@ import type { Outcome } from "../sim/campaign.ts";
 import { linesOf } from "./lines.ts";
 import { killAll } from "./process_tree.ts";
 import { selfCommand } from "./self.ts";
-import type { SimOptions } from "./sim_options.ts";
+import { argumentsOfRun, type SimOptions } from "./sim_options.ts";
 import { beforeSignalsEnd } from "./stop_signals.ts";
 
 /** Runs the seeds, and calls `ended` for each: in order within each share, and among them as they come. */
@@ -30,11 +30,9 @@ export async function runShared(options: SimOptions, ended: (outcome: Outcome) =
 }
 
 /** The arguments of each process: seeds that follow each other. */
-function sharesOf({ firstSeed, seeds, jobs, nodes, scenario, hasLibrary }: SimOptions): string[][] {
-  const common = ["sim", "--each"];
-  if (nodes !== undefined) common.push("--nodes", `${nodes}`);
-  if (scenario !== undefined) common.push("--scenario", scenario.name);
-  if (hasLibrary) common.push("--library");
+function sharesOf(options: SimOptions): string[][] {
+  const { firstSeed, seeds, jobs } = options;
+  const common = ["sim", "--each", ...argumentsOfRun(options)];
   return Array.from({ length: jobs }, (_, job) => {
     const [from, upTo] = [job, job + 1].map((place) => Math.floor(place * seeds / jobs)) as [number, number];
     return [...common, "--seed", `${firstSeed + from}`, "--seeds", `${upTo - from}`];

@@ -27,6 +27,8 @@ export interface SimOptions {
   readonly nodes: number | undefined;
   /** Whether the programs use all of `DraftyClient`, with its promises. */
   readonly hasLibrary: boolean;
+  /** Whether a few kinds of faults strike far more often. */
+  readonly hasStorm: boolean;
   readonly scenario: Scenario | undefined;
   readonly mutant: Mutant | undefined;
   /** The scenario to tell as a story. It runs on the first seed, before all other runs. */
@@ -50,6 +52,12 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
   if (hasLibrary && (name ?? bug) !== undefined) {
     throw new UsageError(
       "--library does not go with --scenario or --bug, which have their own clients; leave it out",
+    );
+  }
+  const hasStorm = given.flags.has("storm");
+  if (hasStorm && (name ?? bug) !== undefined) {
+    throw new UsageError(
+      "--storm does not go with --scenario or --bug, which have their own faults; leave it out",
     );
   }
   const mutant = bug === undefined ? undefined : await mutantOf(bug);
@@ -94,6 +102,7 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     jobs: Math.min(jobs ?? 1, seeds),
     nodes,
     hasLibrary,
+    hasStorm,
     scenario,
     mutant,
     told,
@@ -102,6 +111,17 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     isJson: given.flags.has("json"),
     tellsEach,
   };
+}
+
+/** The arguments that, with its seed, give the same run again. */
+export function argumentsOfRun({ nodes, mutant, scenario, hasStorm, hasLibrary }: SimOptions): string[] {
+  return [
+    ...(nodes === undefined ? [] : ["--nodes", `${nodes}`]),
+    ...(scenario === undefined ? [] : ["--scenario", scenario.name]),
+    ...(mutant === undefined ? [] : ["--bug", mutant.name]),
+    ...(hasStorm ? ["--storm"] : []),
+    ...(hasLibrary ? ["--library"] : []),
+  ];
 }
 
 async function mutantOf(name: string): Promise<Mutant> {
