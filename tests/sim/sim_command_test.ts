@@ -34,6 +34,18 @@ Deno.test("drafty sim --json with a bug names the seed and the broken promise, e
   assertEquals([report.seeds, report.failed], [1, 1]);
 });
 
+Deno.test("drafty sim --storm lets faults strike more often than a usual seed can, and is for seeds only", async () => {
+  const { exitCode, out } = await run("sim", "--storm", "--seed", "2", "--json");
+  const { faults, simulated_ms } = JSON.parse(out);
+  assertEquals(exitCode, 0);
+  assert(faults.stop * 60_000 / simulated_ms > 100, out);
+  for (const other of [["--scenario", "figure-8"], ["--bug", "votes-twice"], ["--mutants"]]) {
+    const refused = await run("sim", "--storm", ...other);
+    assertEquals(refused.exitCode, 2);
+    assertStringIncludes(refused.err, "--storm does not go with");
+  }
+});
+
 Deno.test("drafty sim --seed runs that one seed and shows speed, time, operations and faults", async () => {
   const { exitCode, out } = await run("sim", "--seed", "1");
   assertEquals(exitCode, 0);

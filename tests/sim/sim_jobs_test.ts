@@ -14,7 +14,7 @@ Deno.test({
   name: named("drafty sim --jobs adds up to the same as without"),
   ignore: !isAllowed,
   fn: async () => {
-    for (const clients of [[], ["--library"]]) {
+    for (const clients of [[], ["--library", "--storm"]]) {
       const options = ["--seed", "7", "--seeds", "3", "--json", ...clients];
       const { stdout } = await simulating(...options, "--jobs", "2").output();
       const shared = JSON.parse(new TextDecoder().decode(stdout));
