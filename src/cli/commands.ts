@@ -51,7 +51,8 @@ export const NODE_COMMAND: Command = {
     },
     {
       name: "rejoin",
-      summary: "the disk was set back, and cannot know it: ask the others what is missing",
+      summary:
+        "the disk was set back, and cannot know it: ask the others; give it until the node has rejoined",
     },
     {
       name: "insecure",

@@ -34,6 +34,8 @@ const MAX_SHOWN_BYTES = 60;
 /** How many lines are written together. One write for each would take most of the time. */
 const LINES_AT_ONCE = 500;
 
+const DOUBTS = { forgotten: "has forgotten something", vouchedFor: "begun by --new-cluster" } as const;
+
 export const runLog = onDirectory("log", (path, given, io) => {
   const range = rangeOf(given);
   const inspection = showReading(io, (files) => inspectDirectory(files, path));
@@ -115,12 +117,12 @@ function textOfRecord(record: InspectedRecord, machine: string): string {
   const { content } = record;
   switch (content.type) {
     case "hardState": {
-      const { currentTerm, votedFor, life, isVouchedFor } = content.hardState;
+      const { currentTerm, votedFor, life, doubt } = content.hardState;
       const since = life === undefined ? "" : `, in the life that began with entry ${life}`;
-      const vouched = isVouchedFor ? ", begun by --new-cluster" : "";
+      const doubted = doubt === undefined ? "" : `, ${DOUBTS[doubt.kind]}`;
       return `term ${currentTerm}, ${
         votedFor === 0 ? "no vote" : `vote for node ${votedFor}`
-      }${since}${vouched}`;
+      }${since}${doubted}`;
     }
     case "mark":
       return `written at ${

@@ -22,6 +22,8 @@ export function recoverySentences({ recovered, report }: DataDirectory): string[
       `finds its disk damaged: ${describeDamage(damage)}; ` +
         "it takes no part until it has found out from the others what it may have promised",
     );
+  } else if (hardState.doubt?.kind === "forgotten") {
+    sentences.push("has learned before this start that it has forgotten something: it asks the others");
   } else if (recall === "lost") {
     sentences.push("does not trust its disk, as it was told: it asks the others what it may have promised");
   }

@@ -72,6 +72,8 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
   if (life > state.life && state.rivals.isProven(state.nowMs)) {
     state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
   }
+  // A later life stands in the logs of the others. But only this leader knows that a disk was put back, and it may die.
+  if (life === state.life) state.noteForgotten();
   becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
 }
 

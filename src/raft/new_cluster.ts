@@ -12,7 +12,7 @@
 import { becomeRejoining, hasWaited, haveAnswered, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { NodeId, PeerMessage } from "./types.ts";
+import type { PeerMessage } from "./types.ts";
 
 /** Begins with an empty log if nobody has a past. Returns whether it did. */
 export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAnswered: boolean): boolean {
@@ -24,7 +24,7 @@ export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAn
   if (!haveAllAnswered && !(isVouchedFor && hasWaited(state, role) && haveAnswered(role, role.heard))) {
     return false;
   }
-  state.isVouchedFor = !haveAllAnswered;
+  if (!haveAllAnswered) state.doubt = { kind: "vouchedFor", firstVoteTerm: 0 };
   const reason = haveAllAnswered
     ? "all nodes are new"
     : "the cluster is new, as it was told, and nobody knows better";
@@ -33,24 +33,27 @@ export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAn
 }
 
 /** A server that is vouched for stops taking part if this message tells of a past. */
-export function maybeDoubtVouching(state: ServerState, from: NodeId, message: PeerMessage): void {
-  if (!state.isVouchedFor || state.role.name === "rejoining") return;
-  if (state.log.lastIndex > 0) return void (state.isVouchedFor = false);
-  if (state.rules.mayBeNew(true, tellsOfPast(message, from === state.votedFor))) return;
-  becomeRejoining(state, "new", "the cluster has a past, though it was told that it is new");
+export function maybeDoubtVouching(state: ServerState, message: PeerMessage): void {
+  const { doubt } = state;
+  if (doubt?.kind !== "vouchedFor" || state.role.name === "rejoining") return;
+  if (state.log.lastIndex > 0) return void (state.doubt = undefined);
+  if (state.rules.mayBeNew(true, tellsOfPast(message, doubt.firstVoteTerm))) return;
+  state.noteForgotten();
+  becomeRejoining(state, "lost", "the cluster has a past, though it was told that it is new");
 }
 
 /**
- * A sender that has this server's vote got it with an empty log. Its entries are the beginning, until it has committed
- * some without this server. Else two of three could never go on after one of them had missed the first append.
+ * The past is what was committed without this server, or written before it first voted. Later entries are the beginning
+ * that it took part in. If it doubted those, two of three could never go on after one had missed the first append.
  */
-function tellsOfPast(message: PeerMessage, hasOwnVote: boolean): boolean {
+function tellsOfPast(message: PeerMessage, firstVoteTerm: number): boolean {
+  const isOld = (term: number) => term > 0 && (firstVoteTerm === 0 || term < firstVoteTerm);
   switch (message.type) {
     case "PreVoteRequest":
     case "RequestVoteRequest":
-      return message.lastLogIndex > 0 && !hasOwnVote;
+      return isOld(message.lastLogTerm);
     case "AppendEntriesRequest":
-      return (message.prevLogIndex > 0 && !hasOwnVote) || message.leaderCommit > 0;
+      return isOld(message.prevLogTerm) || message.leaderCommit > 0;
     case "InstallSnapshotRequest":
       return true;
     default:

@@ -367,7 +367,7 @@ export class RaftServer {
       default:
         break;
     }
-    maybeDoubtVouching(state, from, message);
+    maybeDoubtVouching(state, message);
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
     if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);

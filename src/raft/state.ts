@@ -14,7 +14,16 @@ import { Rivals } from "./rivals.ts";
 import type { Role } from "./role.ts";
 import { type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 import { StateHashes } from "./state_hashes.ts";
-import type { Configuration, Entry, LogPosition, Member, Membership, NodeId, Recovered } from "./types.ts";
+import type {
+  Configuration,
+  Doubt,
+  Entry,
+  LogPosition,
+  Member,
+  Membership,
+  NodeId,
+  Recovered,
+} from "./types.ts";
 
 /** How long a commit may be unknown to the disk while nothing else is written. */
 const RECORD_COMMIT_AFTER_MS = 1_000;
@@ -73,8 +82,7 @@ export class ServerState {
   /** How often it has waited in vain for a leader, since it knows that it must not lead itself. */
   waitsInDebt = 0;
   readonly rivals: Rivals;
-  /** Whether it began because an operator said that the cluster is new, and has seen nothing of the cluster yet. */
-  isVouchedFor: boolean;
+  doubt: Doubt | undefined;
   /** Since the start of this life, by the clock that measures ages (`ages.ts`). */
   steadyMs = 0;
   /** All writes that were answered before the clock showed this are applied here; undefined if that was never so. */
@@ -98,7 +106,7 @@ export class ServerState {
     this.votedFor = recovered.hardState.votedFor;
     this.life = recovered.hardState.life ?? 0;
     this.owedEnd = recovered.hardState.owedEnd;
-    this.isVouchedFor = recovered.hardState.isVouchedFor === true && this.log.lastIndex === 0;
+    this.doubt = recovered.hardState.doubt;
     this.snapshot = recovered.snapshot;
     // What a snapshot stands for is committed, and the state machine was restored from it.
     this.commitIndex = Math.max(this.snapshot.index, Math.min(recovered.commitIndex, this.log.lastIndex));
@@ -200,6 +208,15 @@ export class ServerState {
     if (currentTerm !== this.currentTerm) this.heardRound = 0; // another leader counts its own rounds
     this.currentTerm = currentTerm;
     this.votedFor = votedFor;
+    if (votedFor !== 0 && this.doubt?.kind === "vouchedFor" && this.doubt.firstVoteTerm === 0) {
+      this.doubt = { kind: "vouchedFor", firstVoteTerm: currentTerm };
+    }
+    this.#persistHardState();
+  }
+
+  /** Writes to the disk that this server has forgotten something. Else a restart would make it whole. */
+  noteForgotten(): void {
+    this.doubt = { kind: "forgotten" };
     this.#persistHardState();
   }
 
@@ -215,7 +232,7 @@ export class ServerState {
   beginLife(term: number, leader: NodeId, life: number): void {
     this.life = life;
     this.owedEnd = undefined;
-    this.isVouchedFor = false;
+    this.doubt = undefined;
     // Its disk may know of this term or a later one. No server goes back, and a vote that the disk knows stays as it
     // was. In a later term the server may have forgotten its vote: there it records one for itself, so that nobody else
     // gets one.
@@ -226,13 +243,13 @@ export class ServerState {
   }
 
   #persistHardState(): void {
-    const { currentTerm, votedFor, life, owedEnd, isVouchedFor } = this;
+    const { currentTerm, votedFor, life, owedEnd, doubt } = this;
     this.outbox.persistHardState({
       currentTerm,
       votedFor,
       ...(life === 0 ? {} : { life }),
       ...(owedEnd === undefined ? {} : { owedEnd }),
-      ...(isVouchedFor ? { isVouchedFor } : {}),
+      ...(doubt === undefined ? {} : { doubt }),
     });
   }
 

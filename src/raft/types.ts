@@ -54,12 +54,19 @@ export interface HardState {
    * who lacks it. Absent if that has never been so in this life.
    */
   readonly owedEnd?: LogPosition;
-  /**
-   * The node began on an operator's word that the cluster is new, which may be wrong (`new_cluster.ts`). It counts only
-   * while the log is empty.
-   */
-  readonly isVouchedFor?: true;
+  /** Why the node may not be what its files make it seem. A restart must not forget that. */
+  readonly doubt?: Doubt;
 }
+
+/** What a node knows against its own files. A new life ends it. */
+export type Doubt =
+  /** Another node has shown that it has forgotten something. It takes no part. */
+  | { readonly kind: "forgotten" }
+  /**
+   * It began on an operator's word that the cluster is new (`new_cluster.ts`). That counts only while its log is empty.
+   * `firstVoteTerm` is 0 until it has voted.
+   */
+  | { readonly kind: "vouchedFor"; readonly firstVoteTerm: number };
 
 /** A place in the log: an index and the term of the entry there. 0 and 0 for the place before the first. */
 export interface LogPosition {

@@ -57,10 +57,11 @@ export class Soundness {
     return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
   }
 
-  /** Whether a node has to begin a new life if it hears of a past: its disk is empty, or it is only vouched for. */
+  /** Whether its disk makes a node begin a new life, at the latest when it hears of a past. */
   isOutside(node: NodeId): boolean {
     const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
-    return isBlank || (hardState.isVouchedFor === true && durable.length === 0);
+    const doubt = hardState.doubt?.kind;
+    return isBlank || doubt === "forgotten" || (doubt === "vouchedFor" && durable.length === 0);
   }
 
   /** Whether a node knows which cluster is its own, and will not forget it. */

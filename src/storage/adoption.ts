@@ -21,7 +21,7 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     const { hardState, recall } = directory.recovered;
     if (recall !== "copied") throw new Error(`${path}: the recall is ${recall}, and not that of a copy`);
     // The first batch begins a new segment, and its header says where the directory is.
-    const { owedEnd: _owedEnd, isVouchedFor: _isVouchedFor, ...trusted } = hardState;
+    const { owedEnd: _, ...trusted } = hardState;
     directory.append({ sequence: 1, hardState: trusted, entries: [] });
     directory.sync();
   } finally {

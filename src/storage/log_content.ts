@@ -8,8 +8,8 @@ import { ByteReader } from "../../packraft/byte_reader.ts";
 import { PackraftError } from "../../packraft/errors.ts";
 import { ENTRY, type Entry } from "../../packraft/records.ts";
 import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
-import type { HardState, LogPosition } from "../raft/types.ts";
-import { type Mark, RECORD_TYPE } from "./log_format.ts";
+import type { Doubt, HardState, LogPosition } from "../raft/types.ts";
+import { DOUBT_KIND, type Mark, RECORD_TYPE } from "./log_format.ts";
 
 /** A record as a reader may want to see it. */
 export type RecordContent =
@@ -132,20 +132,8 @@ export function decodeRecord(type: number, body: Uint8Array): RecordContent {
 
 function readContent(type: number, reader: ByteReader): RecordContent {
   switch (type) {
-    case RECORD_TYPE.hardState: {
-      const [currentTerm, votedFor, life] = [reader.varint(), reader.varint(), reader.varint()];
-      const owedEnd = reader.remaining < 2 ? undefined : { index: reader.varint(), term: reader.varint() };
-      const isVouchedFor = reader.remaining === 1;
-      if (isVouchedFor && reader.varint() !== 1) throw new Contradiction("1 B after the record's content");
-      const hardState = {
-        currentTerm,
-        votedFor,
-        ...(life === 0 ? {} : { life }),
-        ...(owedEnd === undefined ? {} : { owedEnd }),
-        ...(isVouchedFor ? { isVouchedFor } : {}),
-      };
-      return { type: "hardState", hardState };
-    }
+    case RECORD_TYPE.hardState:
+      return { type: "hardState", hardState: readHardState(reader) };
     case RECORD_TYPE.entry:
       return { type: "entry", entry: ENTRY.read(reader) };
     case RECORD_TYPE.sealed:
@@ -155,6 +143,25 @@ function readContent(type: number, reader: ByteReader): RecordContent {
     default:
       throw new Contradiction(`record type ${type} is not known`);
   }
+}
+
+function readHardState(reader: ByteReader): HardState {
+  const [currentTerm, votedFor, life] = [reader.varint(), reader.varint(), reader.varint()];
+  const [index, term] = reader.remaining === 0 ? [0, 0] : [reader.varint(), reader.varint()];
+  return {
+    currentTerm,
+    votedFor,
+    ...(life === 0 ? {} : { life }),
+    ...(index === 0 ? {} : { owedEnd: { index, term } }),
+    ...(reader.remaining === 0 ? {} : { doubt: readDoubt(reader) }),
+  };
+}
+
+function readDoubt(reader: ByteReader): Doubt {
+  const kind = reader.varint();
+  if (kind === DOUBT_KIND.forgotten) return { kind: "forgotten" };
+  if (kind === DOUBT_KIND.vouchedFor) return { kind: "vouchedFor", firstVoteTerm: reader.varint() };
+  throw new Contradiction(`a doubt of the unknown kind ${kind}`);
 }
 
 function readMark(reader: ByteReader): Mark {

@@ -176,25 +176,43 @@ Deno.test("a node is vouched for, on its disk too, only if it began without the 
     node.wait(ELECTION_MAX_MS);
     return node.persisted.at(-1)?.hardState;
   };
-  assertEquals(hardStateWith([2]), { currentTerm: 0, votedFor: 0, isVouchedFor: true });
+  assertEquals(hardStateWith([2]), {
+    currentTerm: 0,
+    votedFor: 0,
+    doubt: { kind: "vouchedFor", firstVoteTerm: 0 },
+  });
   assertEquals(hardStateWith([2, 3]), { currentTerm: 0, votedFor: 0 });
 });
 
-Deno.test("after a restart, a node that is vouched for doubts all entries but the first of the leader that it elected", () => {
-  const roleAfter = (from: number, message: PeerMessage, entries: Entry[] = []) => {
-    const node = new Forgetful("whole", {
-      hardState: { currentTerm: 2, votedFor: 2, isVouchedFor: true },
-      entries,
-    });
-    node.receive(from, message);
+Deno.test("after a restart, a node that is vouched for doubts entries from before its first vote, and commits", () => {
+  const roleAfter = (firstVoteTerm: number, message: PeerMessage, entries: Entry[] = []) => {
+    const doubt = { kind: "vouchedFor", firstVoteTerm } as const;
+    const node = new Forgetful("whole", { hardState: { currentTerm: 3, votedFor: 0, doubt }, entries });
+    node.receive(2, message);
     return node.view.role;
   };
-  const heartbeat = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2 });
-  for (const message of [preVoteRequest(3, 2, 2), heartbeat]) {
-    assertEquals([roleAfter(2, message), roleAfter(3, message)], ["follower", "rejoining"]);
-    assertEquals(roleAfter(3, message, [noop(1, 2)]), "follower", "with an entry it has taken part");
+  const heartbeat = appendRequest({ term: 3, prevLogIndex: 2, prevLogTerm: 2 });
+  for (const message of [preVoteRequest(4, 2, 2), heartbeat]) {
+    assertEquals([0, 2, 3].map((term) => roleAfter(term, message)), ["rejoining", "follower", "rejoining"]);
+    assertEquals(roleAfter(0, message, [noop(1, 2)]), "follower", "with an entry it has taken part");
   }
   assertEquals(roleAfter(2, { ...heartbeat, leaderCommit: 2 }), "rejoining");
+});
+
+Deno.test("a node that has doubted the operator's word does not begin again, though all others are new by now", () => {
+  const doubt = { kind: "vouchedFor", firstVoteTerm: 0 } as const;
+  const node = new Forgetful("whole", {
+    hardState: { currentTerm: 2, votedFor: 0, doubt },
+    isNewCluster: true,
+  });
+  node.receive(2, preVoteRequest(3, 2, 1));
+  for (const other of [2, 3]) node.answer(other, 0, "new");
+  assertEquals(node.view.role, "rejoining");
+  assertEquals(node.persisted.at(-1)?.hardState, {
+    currentTerm: 2,
+    votedFor: 0,
+    doubt: { kind: "forgotten" },
+  });
 });
 
 Deno.test("a node alone is new when nobody has spoken to it for an election timeout, and does not come back from damage", () => {

@@ -162,14 +162,21 @@ Deno.test("DataDirectory.open() refuses another cluster's and another node's dir
   assertMatch(node.message, /belongs to node 2, this is node 3/);
 });
 
-Deno.test("that a node is vouched for is kept, with and without an end that it owes", () => {
-  for (const owed of [{}, { owedEnd: { index: 1, term: 1 } }]) {
-    const disk = makeDisk();
-    const hardState = { currentTerm: 1, votedFor: 2, ...owed, isVouchedFor: true } as const;
-    const { storage } = open(disk);
-    storage.append(persist(hardState));
-    storage.close();
-    assertEquals(open(disk).storage.recovered.hardState, hardState);
+Deno.test("a doubt is kept, with and without an end that is owed; a node that has forgotten something stays lost", () => {
+  const doubts = [[{ kind: "vouchedFor", firstVoteTerm: 1 }, "whole"], [
+    { kind: "forgotten" },
+    "lost",
+  ]] as const;
+  for (const [doubt, recall] of doubts) {
+    for (const owed of [{}, { owedEnd: { index: 1, term: 1 } }]) {
+      const disk = makeDisk();
+      const hardState = { currentTerm: 1, votedFor: 2, ...owed, doubt };
+      const { storage } = open(disk);
+      storage.append(persist(hardState, entry(1, 1, 10)));
+      storage.close();
+      const { recovered } = open(disk).storage;
+      assertEquals([recovered.hardState, recovered.recall], [hardState, recall]);
+    }
   }
 });
 

@@ -85,6 +85,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "copies-are-believed": { scenario: "backup-put-back", breaks: "leader-completeness" },
   "rollback-is-not-told": { scenario: "image-put-back", breaks: "expectation" },
   "vouching-forgotten": { scenario: "vouched-for-and-restarted", breaks: "leader-completeness" },
+  "notice-forgotten": { scenario: "told-and-restarted", breaks: "leader-completeness" },
   "operator-is-believed": { scenario: "flags-left", breaks: "leader-completeness" },
   "rejoin-asks-a-majority": { scenario: "moved-cluster", breaks: "expectation" },
   "rejoins-in-the-newest-term": { scenario: "vote-before-a-move", breaks: "one-vote-per-term" },

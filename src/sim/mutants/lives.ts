@@ -4,11 +4,17 @@
  *
  * @module
  */
-import type { Configuration, NodeId } from "../../raft/mod.ts";
+import type { Configuration, NodeId, Persist } from "../../raft/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
 function lifeIn({ members }: Configuration, node: NodeId): number | undefined {
   return members.find(({ id }) => id === node)?.life;
+}
+
+function withoutDoubt(persist: Persist): Persist {
+  if (persist.hardState === undefined) return persist;
+  const { doubt: _, ...hardState } = persist.hardState;
+  return { ...persist, hardState };
 }
 
 export const LIFE_MUTANTS: readonly Mutant[] = [
@@ -98,13 +104,15 @@ export const LIFE_MUTANTS: readonly Mutant[] = [
     name: "vouching-forgotten",
     summary: "a node that began by --new-cluster forgets that when it restarts, and votes like the others",
     origin: "drafty: it knew that only in memory",
-    hooks: () => ({
-      recover: ({ hardState: { isVouchedFor: _, ...hardState }, ...recovered }) => ({
-        ...recovered,
-        hardState,
-      }),
-    }),
+    hooks: () => ({ persist: withoutDoubt }),
     scenario: "vouched-for-and-restarted",
+  },
+  {
+    name: "notice-forgotten",
+    summary: "a node that was told that it has forgotten something forgets that too, when it restarts",
+    origin: "drafty: it knew that only in memory",
+    hooks: () => ({ persist: withoutDoubt }),
+    scenario: "told-and-restarted",
   },
   {
     name: "rejoin-asks-a-majority",

@@ -94,6 +94,31 @@ export const DIRECTORY_SCENARIOS = [
     c.expectSame("x", c.get("x"), "5");
   }),
 
+  scenario("told-and-restarted", {
+    nodes: 3,
+    says:
+      "a node that was told that its disk was put back still knows that after a restart, when its leader is dead",
+    source: "a virtual machine that is set back to a snapshot",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "0");
+    c.settle();
+    c.directories.backUp(3);
+    c.crash(2);
+    c.put("x", "1", { at: 1 });
+    c.directories.putBack(3, "image");
+    c.restart(3);
+    c.until("node 3 is told", () => c.role(3) === "rejoining");
+    c.advance(100);
+    c.crash(1);
+    c.restart(2, 3);
+    c.advance(3_000);
+    c.expectSame("the leader of one node that lacks a write, and one that has forgotten it", c.leader, 0);
+    c.restart(1);
+    c.until("node 3 has everything again", () => c.hasCaughtUp(3));
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
   scenario("moved-cluster", {
     nodes: 3,
     says: "a cluster whose directories were all copied goes on by itself when all have said what they have",

@@ -84,6 +84,10 @@ export const FLAG_SCENARIOS = [
     c.advance(200); // heartbeats speak of the entries
     c.restart(1, 2);
     entries.end();
+    // An election that fails ends the term in which the one has voted for the other.
+    const votes = c.drop(({ type }) => type === "RequestVoteRequest");
+    c.until("a request for a vote is lost", () => votes.count > 0);
+    votes.end();
     c.put("x", "1");
     c.restart(3);
     c.until("node 3 has caught up", () => c.hasCaughtUp(3));
