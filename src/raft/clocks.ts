@@ -13,11 +13,19 @@ export class Clocks {
   stampedMs = 0;
   /** The last moment at which somebody surely led. */
   ledUpToMs = 0;
-  /** How far the wall clock of each node is ahead of `ranMs`, as it said last. */
-  readonly aheadMs = new Map<NodeId, number>();
+  /** How far the wall clock of each node is ahead of `ranMs`, as it said last, and when that was. */
+  readonly #readings = new Map<NodeId, { aheadMs: number; saidMs: number }>();
 
   /** Node `node` says what its wall clock shows. */
   noteWallClock(node: NodeId, wallMs: number): void {
-    this.aheadMs.set(node, wallMs - this.ranMs);
+    this.#readings.set(node, { aheadMs: wallMs - this.ranMs, saidMs: this.ranMs });
+  }
+
+  /** What the wall clock of `node` shows now; -Infinity unless it has said so within `maxAgeMs`. */
+  wallMsOf(node: NodeId, maxAgeMs: number): number {
+    const reading = this.#readings.get(node);
+    return reading === undefined || this.ranMs - reading.saidMs > maxAgeMs
+      ? -Infinity
+      : this.ranMs + reading.aheadMs;
   }
 }

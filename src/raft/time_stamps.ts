@@ -18,6 +18,12 @@ import type { Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { TimeStamp } from "./types.ts";
 
+/**
+ * For how many election timeouts the reading of a clock counts. Else a clock that was wrong last year would make a
+ * majority with one that is wrong today. A leader hears a majority more often than that.
+ */
+const READING_TIMEOUTS = 2;
+
 const NOTHING: { readonly headers?: Uint8Array } = {};
 
 /** What a leader that writes now has to say about time, as headers of an entry; nothing if there is nothing new. */
@@ -47,8 +53,8 @@ export function timeStampOf(state: ServerState): TimeStamp {
 
 /** What a majority of clocks has reached; 0 if too few are known. */
 function majorityTimeMs(state: ServerState): number {
-  const { ranMs, aheadMs } = state.clocks;
-  const times = state.voters.map((voter) => ranMs + (aheadMs.get(voter) ?? -Infinity));
+  const maxAgeMs = READING_TIMEOUTS * state.options.electionTimeoutMs.max;
+  const times = state.voters.map((voter) => state.clocks.wallMsOf(voter, maxAgeMs));
   return Math.max(0, Math.floor(state.rules.reachedTime(times, state.quorum)));
 }
 

@@ -63,6 +63,28 @@ for (
   });
 }
 
+Deno.test("a clock that was wrong long ago makes no majority with one that is wrong now", () => {
+  const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
+  const beganMs = leader.nowMs;
+  const trueMs = () => NOON_MS + leader.nowMs - beganMs;
+  const hear = (from: number, wrongByMs: number) =>
+    leader.step({
+      kind: "message",
+      from,
+      wallMs: trueMs() + wrongByMs,
+      message: appendResponse({ term: 1 }),
+    });
+  hear(3, YEARS_MS);
+  while (leader.nowMs - beganMs <= 2 * ELECTION_MAX_MS) {
+    hear(2, 0);
+    leader.nowMs += 10;
+    leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: trueMs() });
+  }
+  hear(2, YEARS_MS);
+  propose(leader);
+  assertEquals(stampsOf(leader).at(-1)?.timeMs, trueMs());
+});
+
 Deno.test("no time of day is told while too few have told theirs", () => {
   const leader = leaderOf([1, 2, 3], 1, [], OPTIONS);
   leader.nowMs += 10;
