@@ -17,7 +17,8 @@
  *
  * A write whose result has been forgotten is not applied again but answered `stale`. A client that is not known
  * (any more) is taken for a new one only if it says that it has no answers yet: one that has some was forgotten.
- * What remains possible: a client's first write, retried after 65,536 other clients have written, is applied again.
+ * What remains possible: a write that a client sent before its first answer arrives again when the client is forgotten.
+ * It is applied again, and makes a new session. Then retries of that client's later writes are applied again too.
  *
  * @module
  */
