@@ -67,9 +67,14 @@ export function hashAnswer(state: ServerState, hashIndex: number): { hashIndex: 
   return stateHash === undefined ? { hashIndex: 0, stateHash: 0 } : { hashIndex, stateHash };
 }
 
-/** A follower answers. If it was away for long, nobody has waited for witnesses meanwhile: they get their time anew. */
-export function maybeForgetDispute(state: ServerState, { heardMs, comparison }: Progress): void {
-  if (!isWithin(state, WITNESS_TIMEOUTS, heardMs)) comparison.disputedSinceMs = undefined;
+/**
+ * A follower answers. If it was away for long, nobody has waited for witnesses meanwhile: they get their time anew. If it
+ * gets a snapshot, its state will be another than the one that differed, and must not count against the leader.
+ */
+export function maybeForgetDispute(state: ServerState, { heardMs, comparison, mode }: Progress): void {
+  const wasAway = !isWithin(state, WITNESS_TIMEOUTS, heardMs);
+  if (wasAway) comparison.disputedSinceMs = undefined;
+  if (comparison.differsAt > 0 && (wasAway || mode === "snapshot")) giveUpSearch(comparison);
 }
 
 /** Compares a follower's answer. */

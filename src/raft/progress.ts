@@ -33,6 +33,11 @@ export interface Progress {
   transfer: SnapshotTransfer | undefined;
   /** The newest round of leadership checks that the follower has answered. */
   readRound: number;
+  /**
+   * How many feature levels it knows, by its newest answer. Other messages under its id may come from a second process, or
+   * from before it went back to an older version.
+   */
+  level: number | undefined;
   /** Whether clients watch its state, as it said last. */
   isWatched: boolean;
   /** The `leaderCommit` of the last request to it. */
@@ -120,6 +125,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     inflightBytes: 0,
     transfer: undefined,
     readRound: 0,
+    level: undefined,
     isWatched: false,
     sentCommitIndex: 0,
     heardMs: nowMs,

@@ -16,7 +16,8 @@ import type { NodeId } from "./types.ts";
  */
 export function levelAt(state: ServerState, node: NodeId): number | undefined {
   if (node === state.id) return state.options.levels?.length ?? 0;
-  return state.role.name === "leader" && isHeard(state, state.role, node) ? state.levels.get(node) : 0;
+  const { role } = state;
+  return role.name === "leader" && isHeard(state, role, node) ? role.progress.get(node)?.level : 0;
 }
 
 /** Raises the level as far as all members know it. Only one change of the membership may be under way, and this is one. */

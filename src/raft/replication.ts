@@ -117,6 +117,7 @@ export function handleAppendEntriesResponse(
   }
   if (!state.rules.isOfThisLife(response.readRound, progress.sinceRound)) return;
   noteHeard(state, progress);
+  if (response.readRound >= progress.readRound) progress.level = state.levels.get(from);
   progress.readRound = Math.max(progress.readRound, response.readRound);
   if (response.hashIndex > 0) progress.keptUpMs = state.nowMs;
   progress.isWatched = response.isWatched;
@@ -267,12 +268,11 @@ function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]):
  */
 function noteContradiction(state: ServerState, leader: NodeId, index: number): void {
   if (state.role.name !== "follower") return;
-  const { contradiction } = state.role;
-  if (contradiction?.index !== index) {
-    return void (state.role.contradiction = { index, sinceMs: state.nowMs });
-  }
+  const { role: { contradiction: last }, nowMs } = state;
   const limitMs = CONTRADICTED_TIMEOUTS * state.options.electionTimeoutMs.max;
-  if (state.nowMs - contradiction.sinceMs < limitMs) return;
+  const sinceMs = last?.index === index && nowMs - last.saidMs < limitMs ? last.sinceMs : nowMs;
+  state.role.contradiction = { index, sinceMs, saidMs: nowMs };
+  if (nowMs - sinceMs < limitMs) return;
   state.outbox.tell({ kind: "contradicted", leader, index });
   state.role.contradiction = undefined;
 }

@@ -16,8 +16,8 @@ export interface Follower {
   heardMs: number;
   /** Whether it got more time since then, because this server stood still. */
   hasWaited: boolean;
-  /** The committed entry that the leader's log contradicts, and since when the leader has said so. */
-  contradiction: { readonly index: number; readonly sinceMs: number } | undefined;
+  /** The committed entry that the leader's log contradicts, since when the leader has said so, and when last. */
+  contradiction: { readonly index: number; readonly sinceMs: number; readonly saidMs: number } | undefined;
   readonly reads: FollowerReads;
 }
 

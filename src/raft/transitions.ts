@@ -72,8 +72,6 @@ export function becomeCandidate(state: ServerState, reason: string, isTransfer =
 
 /** Leads in currentTerm, beginning with a no-op of it (section 8): it commits what came before. */
 export function becomeLeader(state: ServerState, reason: string): void {
-  // Each node has to say anew which level it knows: it may have gone back to the version before since it last said so.
-  state.levels.clear();
   const lastIndex = state.log.lastIndex;
   const progress = new Map(state.others.map(({ id }) => [id, newProgress(lastIndex, state.nowMs)]));
   setRole(state, {

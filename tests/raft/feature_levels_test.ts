@@ -4,7 +4,7 @@ import { TestCluster } from "./cluster.ts";
 import type { NodeId, PeerMessage } from "../../src/raft/mod.ts";
 import { acknowledge, ELECTION_MAX_MS, settledLeaderOf, TestServer } from "./harness.ts";
 import { addressOf, move, register } from "./members.ts";
-import { appendResponse, preVoteResponse, voteResponse } from "./messages.ts";
+import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "./messages.ts";
 
 const LEVELS = ["0.2.0", "0.3.0"];
 
@@ -85,6 +85,29 @@ Deno.test("a new leader does not go by what a silent member knew once: it may ha
   hear(3, acknowledged());
   assertEquals(beat(), LEVELS);
 });
+
+for (
+  const [what, message] of [
+    ["the question of a second process under its id", rejoinRequest({ term: 0, round: 77 })],
+    ["a late answer from before it went back", appendResponse({ term: 1, readRound: 0 })],
+  ] as const
+) {
+  Deno.test(`a member that knows less holds the level back, in spite of ${what}`, () => {
+    const leader = settledLeaderOf([1, 2], 1, [], { levels: LEVELS });
+    leader.step({ kind: "read", token: 1 }); // begins round 1
+    leader.settle();
+    const answer = appendResponse({ term: 1, matchIndex: leader.view.lastLogIndex, readRound: 1 });
+    leader.step({ kind: "message", from: 2, level: 0, message: answer });
+    leader.step({ kind: "message", from: 2, level: 2, message });
+    leader.waitForWake();
+    leader.settle();
+    assertEquals(leader.view.configuration.levels, undefined);
+    leader.step({ kind: "message", from: 2, level: 2, message: answer });
+    leader.waitForWake();
+    leader.settle();
+    assertEquals(leader.view.configuration.levels, LEVELS);
+  });
+}
 
 Deno.test("the level is not raised while a change of the members is not committed", () => {
   const { leader, beat } = leaderThatHears(2, [2, 3]);

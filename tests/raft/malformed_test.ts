@@ -275,6 +275,18 @@ Deno.test("a leader that goes on contradicting a committed entry has another pas
   assertEquals(told(), [{ kind: "contradicted", leader: 2, index: 2 }]);
 });
 
+Deno.test("two contradictions with a long time between them are two damaged messages", () => {
+  const [follower] = serversInAllRoles();
+  assert(follower !== undefined);
+  const request = appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 3)] });
+  follower.receiveDurably(2, request);
+  for (let passedMs = 0; passedMs <= 10 * ELECTION_MAX_MS; passedMs += HEARTBEAT_MS) {
+    follower.wait(HEARTBEAT_MS);
+    follower.receiveDurably(2, appendRequest({ term: 4, prevLogIndex: 2, prevLogTerm: 2 }));
+  }
+  assertEquals(eventsOf(follower.receiveDurably(2, request), "contradicted"), []);
+});
+
 Deno.test("a leader that meets another leader of its own term keeps its log and says so", () => {
   const leader = leaderOf(VOTERS, 4, logOf(1, 2, 2));
   assertIgnored(

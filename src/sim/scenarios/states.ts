@@ -105,6 +105,29 @@ export const STATE_SCENARIOS = [
     c.until("node 2 stops", () => !c.isUp(2));
   }),
 
+  scenario("wrong-one-after-the-other", {
+    nodes: 3,
+    says:
+      "a node that was wrong, and is sound again by a snapshot, does not outvote its leader with the next wrong one",
+    source: "decision 0013",
+    settings: { segmentBytes: 900, keptLogBytes: 0 },
+    stresses: STOPS,
+  }, (c) => {
+    beginAlike(c);
+    spoil(c, 3);
+    c.until("node 1 sees a difference", () => (c.view(1)?.progress.get(3)?.comparison.differsAt ?? 0) > 0);
+    c.crash(3);
+    for (let i = 0; i < 30; i++) c.put("x", `${i}`, { at: 1 });
+    c.snapshot(1);
+    c.advance(1_000);
+    c.restart(3);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expect("node 3 got a snapshot", c.snapshotIndex(3) > 0);
+    spoil(c, 2);
+    c.until("node 2 stops", () => !c.isUp(2), 3_000);
+    c.expect("node 1 leads on", c.leader === 1);
+  }),
+
   scenario("wrong-state-in-mayhem", {
     nodes: 5,
     says:
