@@ -62,6 +62,8 @@ export class Process implements Platform {
   #following: (() => void)[] = [];
   /** How far the machine's clock was set back in all. The time of a process never goes back. */
   #setBackMs = 0;
+  /** The latest time that a turn saw. A turn that waits looks ahead, and the clock may be slowed down before it gets there. */
+  #shownMs = -Infinity;
   /** How long the present turn has waited for the disk, or for slow work. */
   #waitedMs = 0;
 
@@ -85,7 +87,8 @@ export class Process implements Platform {
   // -------------------------------------------------------------------------------------- as a platform
 
   now(): number {
-    return this.#parts.clock.at(this.trueMs) + this.#setBackMs;
+    const nowMs = this.#parts.clock.at(this.trueMs) + this.#setBackMs;
+    return this.#isInTurn ? this.#shownMs = Math.max(this.#shownMs, nowMs) : nowMs;
   }
 
   steadyNow(): number {
