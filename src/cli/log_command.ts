@@ -34,7 +34,10 @@ const MAX_SHOWN_BYTES = 60;
 /** How many lines are written together. One write for each would take most of the time. */
 const LINES_AT_ONCE = 500;
 
-const DOUBTS = { forgotten: "has forgotten something", vouchedFor: "begun by --new-cluster" } as const;
+const DOUBTS = {
+  putBack: "was put back, as its leader has found",
+  vouchedFor: "begun by --new-cluster",
+} as const;
 
 export const runLog = onDirectory("log", (path, given, io) => {
   const range = rangeOf(given);

@@ -55,6 +55,7 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   // This may be the directory of an earlier life. The server owes what it did in the later life, like all else that it
   // lacks.
   state.life = Math.max(state.life, ...answers.map(({ life }) => life));
+  state.doubt = undefined; // all have answered, and what it owes guards from now on
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
 }
 

@@ -12,7 +12,7 @@
 import { becomeRejoining, hasWaited, haveAnswered, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { PeerMessage } from "./types.ts";
+import type { PeerMessage, Speaker } from "./types.ts";
 
 /** Begins with an empty log if nobody has a past. Returns whether it did. */
 export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAnswered: boolean): boolean {
@@ -33,12 +33,16 @@ export function maybeBeginCluster(state: ServerState, role: Rejoining, haveAllAn
 }
 
 /** A server that is vouched for stops taking part if this message tells of a past. */
-export function maybeDoubtVouching(state: ServerState, message: PeerMessage): void {
+export function maybeDoubtVouching(
+  state: ServerState,
+  message: PeerMessage,
+  { clusterUid = "" }: Speaker,
+): void {
   const { doubt } = state;
   if (doubt?.kind !== "vouchedFor" || state.role.name === "rejoining") return;
   if (state.log.lastIndex > 0) return void (state.doubt = undefined);
-  if (state.rules.mayBeNew(true, tellsOfPast(message, doubt.firstVoteTerm))) return;
-  state.noteForgotten();
+  // A sender that knows its uid has seen a commit. That tells of a past even if a late request has got this server's vote.
+  if (state.rules.mayBeNew(true, clusterUid !== "" || tellsOfPast(message, doubt.firstVoteTerm))) return;
   becomeRejoining(state, "lost", "the cluster has a past, though it was told that it is new");
 }
 

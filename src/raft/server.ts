@@ -345,7 +345,8 @@ export class RaftServer {
     maybeCommit(state);
   }
 
-  #stepMessage(from: NodeId, { life, wallMs, level }: Speaker, message: PeerMessage): void {
+  #stepMessage(from: NodeId, speaker: Speaker, message: PeerMessage): void {
+    const { life, wallMs, level } = speaker;
     const state = this.#state;
     const { type } = message;
     const { rules, currentTerm, log } = state;
@@ -367,7 +368,7 @@ export class RaftServer {
       default:
         break;
     }
-    maybeDoubtVouching(state, message);
+    maybeDoubtVouching(state, message, speaker);
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
     if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);

@@ -214,9 +214,9 @@ export class ServerState {
     this.#persistHardState();
   }
 
-  /** Writes to the disk that this server has forgotten something. Else a restart would make it whole. */
-  noteForgotten(): void {
-    this.doubt = { kind: "forgotten" };
+  /** Writes to the disk that it was put back. Else a restart would make this server whole. */
+  notePutBack(): void {
+    this.doubt = { kind: "putBack" };
     this.#persistHardState();
   }
 

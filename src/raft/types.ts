@@ -58,10 +58,10 @@ export interface HardState {
   readonly doubt?: Doubt;
 }
 
-/** What a node knows against its own files. A new life ends it. */
+/** What a node knows against its own files. It ends when the others have let the node go on. */
 export type Doubt =
-  /** Another node has shown that it has forgotten something. It takes no part. */
-  | { readonly kind: "forgotten" }
+  /** A leader has found that its disk was put back. Its files count as copied ones. */
+  | { readonly kind: "putBack" }
   /**
    * It began on an operator's word that the cluster is new (`new_cluster.ts`). That counts only while its log is empty.
    * `firstVoteTerm` is 0 until it has voted.
@@ -139,6 +139,8 @@ export interface Speaker {
   readonly wallMs?: number | undefined;
   /** The feature level that it knows. */
   readonly level?: number | undefined;
+  /** The uid of its cluster; empty until it knows that a first configuration is committed. */
+  readonly clusterUid?: string | undefined;
 }
 
 /** All that a server can be told. */

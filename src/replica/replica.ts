@@ -216,8 +216,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   /** A peer's message, and what it says of itself. The node has checked its cluster and its sender. */
-  receive(from: NodeId, message: PeerMessage, { life, wallMs, level }: Speaker = {}): void {
-    this.#raft.step({ kind: "message", from, life, wallMs, level, message });
+  receive(from: NodeId, message: PeerMessage, { life, wallMs, level, clusterUid }: Speaker = {}): void {
+    this.#raft.step({ kind: "message", from, life, wallMs, level, clusterUid, message });
     this.#backlog?.noteMessage(from, message, this.#raft.view());
   }
 

@@ -57,11 +57,11 @@ export class Soundness {
     return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
   }
 
-  /** Whether its disk makes a node begin a new life, at the latest when it hears of a past. */
+  /** Whether its disk makes a node ask the others, at the latest when it hears of a past. */
   isOutside(node: NodeId): boolean {
     const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
     const doubt = hardState.doubt?.kind;
-    return isBlank || doubt === "forgotten" || (doubt === "vouchedFor" && durable.length === 0);
+    return isBlank || doubt === "putBack" || (doubt === "vouchedFor" && durable.length === 0);
   }
 
   /** Whether a node knows which cluster is its own, and will not forget it. */

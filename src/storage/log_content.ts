@@ -159,7 +159,7 @@ function readHardState(reader: ByteReader): HardState {
 
 function readDoubt(reader: ByteReader): Doubt {
   const kind = reader.varint();
-  if (kind === DOUBT_KIND.forgotten) return { kind: "forgotten" };
+  if (kind === DOUBT_KIND.putBack) return { kind: "putBack" };
   if (kind === DOUBT_KIND.vouchedFor) return { kind: "vouchedFor", firstVoteTerm: reader.varint() };
   throw new Contradiction(`a doubt of the unknown kind ${kind}`);
 }

@@ -17,7 +17,7 @@
  *
  * body of a hard state: varint currentTerm, varint votedFor, varint life; if it has an owedEnd, varint index and
  *                       varint term of that; if it has a doubt, the same two (0 and 0 for none), then varint 1 for
- *                       "forgotten", or varint 2 for "vouchedFor" and varint firstVoteTerm
+ *                       "putBack", or varint 2 for "vouchedFor" and varint firstVoteTerm
  * body of an entry:     ENTRY of packraft; replaces the entry at its index and all after it
  * body of a sealed:     varint last index, then as a mark; written at a clean stop, when all before it was synced
  * body of a mark:       varint commitIndex, which the log reaches without what follows; varint the time by the clock that
@@ -59,7 +59,7 @@ export const MAX_BODY_BYTES = MAX_ENTRY_DATA_BYTES + MAX_HEADERS_BYTES + 32;
 
 /** The types of a record, by the byte that stands for them. */
 export const RECORD_TYPE = { hardState: 1, entry: 2, sealed: 3, mark: 4 } as const;
-export const DOUBT_KIND = { forgotten: 1, vouchedFor: 2 } as const;
+export const DOUBT_KIND = { putBack: 1, vouchedFor: 2 } as const;
 /** The first word of a record without its type byte. */
 const RECORD_MAGIC = 0xf09da700;
 const END_MARK = 0x5aa5c33c;

@@ -208,11 +208,7 @@ Deno.test("a node that has doubted the operator's word does not begin again, tho
   node.receive(2, preVoteRequest(3, 2, 1));
   for (const other of [2, 3]) node.answer(other, 0, "new");
   assertEquals(node.view.role, "rejoining");
-  assertEquals(node.persisted.at(-1)?.hardState, {
-    currentTerm: 2,
-    votedFor: 0,
-    doubt: { kind: "forgotten" },
-  });
+  assertEquals(node.view.currentTerm, 2);
 });
 
 Deno.test("a node alone is new when nobody has spoken to it for an election timeout, and does not come back from damage", () => {

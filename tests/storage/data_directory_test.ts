@@ -3,6 +3,7 @@ import { copyDirectory, putBack, saveDirectory } from "../../src/sim/disk_copies
 import { crc32 } from "../../packraft/crc32.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
+import { adoptDirectory } from "../../src/storage/adoption.ts";
 import { DataDirectory, type OpenOptions } from "../../src/storage/data_directory.ts";
 import { DataDirectoryError, IdentityError, StorageError, StorageIoError } from "../../src/storage/errors.ts";
 import { FORMAT_VERSION } from "../../src/storage/file_header.ts";
@@ -162,11 +163,11 @@ Deno.test("DataDirectory.open() refuses another cluster's and another node's dir
   assertMatch(node.message, /belongs to node 2, this is node 3/);
 });
 
-Deno.test("a doubt is kept, with and without an end that is owed; a node that has forgotten something stays lost", () => {
-  const doubts = [[{ kind: "vouchedFor", firstVoteTerm: 1 }, "whole"], [
-    { kind: "forgotten" },
-    "lost",
-  ]] as const;
+Deno.test("a doubt is kept, with and without an end that is owed; files that were put back stay copied ones", () => {
+  const doubts = [
+    [{ kind: "vouchedFor", firstVoteTerm: 1 }, "whole"],
+    [{ kind: "putBack" }, "copied"],
+  ] as const;
   for (const [doubt, recall] of doubts) {
     for (const owed of [{}, { owedEnd: { index: 1, term: 1 } }]) {
       const disk = makeDisk();
@@ -177,6 +178,20 @@ Deno.test("a doubt is kept, with and without an end that is owed; a node that ha
       const { recovered } = open(disk).storage;
       assertEquals([recovered.hardState, recovered.recall], [hardState, recall]);
     }
+  }
+});
+
+Deno.test("to adopt files ends the doubt that they were put back, but not the one about --new-cluster", () => {
+  const vouchedFor = { kind: "vouchedFor", firstVoteTerm: 0 } as const;
+  for (const [doubt, left] of [[{ kind: "putBack" }, undefined], [vouchedFor, vouchedFor]] as const) {
+    const disk = makeDisk();
+    const { storage } = open(disk);
+    storage.append(persist({ currentTerm: 1, votedFor: 0, doubt }));
+    storage.close();
+    copyDirectory(disk, "d", "copy");
+    adoptDirectory(disk, "copy", IDENTITY);
+    const { recall, hardState } = open(disk, {}, "copy").storage.recovered;
+    assertEquals([recall, hardState.doubt], ["whole", left]);
   }
 });
 

@@ -5,7 +5,19 @@
  */
 import { beginningOf } from "../beginnings.ts";
 import { scenario } from "../scenario.ts";
+import type { Stage } from "../stage.ts";
 import { hasEntries } from "./filters.ts";
+
+/** Nodes 1 and 3 acknowledge a write that node 2 lacks. Then node 1 dies, and node 3 loses its disk and hears nobody. */
+function forgetWriteAndBegin(c: Stage): void {
+  c.isolate(2);
+  c.put("x", "1");
+  c.crash(1);
+  c.directories.leaveFlag(3, "isNewCluster");
+  c.wipe(3);
+  c.restart(3);
+  c.until("node 3 has begun", () => c.role(3) === "preCandidate");
+}
 
 export const FLAG_SCENARIOS = [
   scenario("flags-left", {
@@ -48,13 +60,7 @@ export const FLAG_SCENARIOS = [
   }, (c) => {
     c.elect(1);
     c.settle();
-    c.isolate(2);
-    c.put("x", "1");
-    c.crash(1);
-    c.directories.leaveFlag(3, "isNewCluster");
-    c.wipe(3);
-    c.restart(3);
-    c.until("node 3 has begun", () => c.role(3) === "preCandidate");
+    forgetWriteAndBegin(c);
     // The first restart comes before it has heard of the past, and the second after that.
     for (let round = 0; round < 2; round++) {
       c.restart(3);
@@ -64,6 +70,50 @@ export const FLAG_SCENARIOS = [
     }
     c.restart(1);
     c.until("node 3 has everything again", () => c.hasCaughtUp(3));
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("vouched-for-and-late-vote", {
+    nodes: 3,
+    says:
+      "a late request of the first election does not make a node that lost its disk take the past for the beginning",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    const late = c.hold(({ type }, from, to) => type === "RequestVoteRequest" && from === 1 && to === 3);
+    c.elect(1);
+    c.settle();
+    forgetWriteAndBegin(c);
+    late.release();
+    c.advance(50);
+    c.heal();
+    c.advance(3_000);
+    c.restart(1);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("backups-of-the-beginning", {
+    nodes: 3,
+    says:
+      "backups make a cluster again, though two are from when their nodes had begun alone by --new-cluster",
+    source: "drafty",
+    settings: { hasBegun: false },
+  }, (c) => {
+    c.crash(...c.nodes);
+    for (const node of [2, 3]) {
+      c.advance(100); // nobody is to hear of the others
+      c.directories.leaveFlag(node, "isNewCluster");
+      c.restart(node);
+      c.until(`node ${node} has begun`, () => c.role(node) === "preCandidate");
+      c.directories.backUp(node);
+      c.crash(node);
+    }
+    c.restart(...c.nodes);
+    c.elect(1);
+    c.put("x", "1");
+    c.advance(1_500);
+    c.directories.backUp(1);
+    for (const node of c.nodes) c.directories.putBack(node, "copies");
+    c.restart(...c.nodes);
     c.expectSame("x", c.get("x"), "1");
   }),
 

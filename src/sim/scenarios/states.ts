@@ -115,7 +115,7 @@ export const STATE_SCENARIOS = [
   }, (c) => {
     beginAlike(c);
     spoil(c, 3);
-    c.until("node 1 sees a difference", () => (c.view(1)?.progress.get(3)?.comparison.differsAt ?? 0) > 0);
+    c.until("node 1 sees a difference", () => (c.view(1)?.progress?.get(3)?.comparison.differsAt ?? 0) > 0);
     c.crash(3);
     for (let i = 0; i < 30; i++) c.put("x", `${i}`, { at: 1 });
     c.snapshot(1);
