@@ -62,7 +62,7 @@ export class Process implements Platform {
   #following: (() => void)[] = [];
   /** How far the machine's clock was set back in all. The time of a process never goes back. */
   #setBackMs = 0;
-  /** The latest time that a turn saw. A turn that waits looks ahead, and the clock may be slowed down before it gets there. */
+  /** The time at the end of the last turn. Its wait may be cut short since, or the clock slowed down. */
   #shownMs = -Infinity;
   /** How long the present turn has waited for the disk, or for slow work. */
   #waitedMs = 0;
@@ -87,8 +87,7 @@ export class Process implements Platform {
   // -------------------------------------------------------------------------------------- as a platform
 
   now(): number {
-    const nowMs = this.#parts.clock.at(this.trueMs) + this.#setBackMs;
-    return this.#isInTurn ? this.#shownMs = Math.max(this.#shownMs, nowMs) : nowMs;
+    return this.#parts.clock.at(this.trueMs) + this.#setBackMs;
   }
 
   steadyNow(): number {
@@ -210,6 +209,7 @@ export class Process implements Platform {
   #beginTurn(): void {
     this.#isInTurn = true;
     this.#waitedMs = 0;
+    if (this.now() < this.#shownMs) this.clockWasSet(this.#shownMs);
   }
 
   #endTurn(): void {
@@ -217,6 +217,7 @@ export class Process implements Platform {
     for (let i = 0; this.#isAlive && i < this.#following.length; i++) this.#following[i]?.();
     if (this.#following.length > 0) this.#following = [];
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.trueMs);
+    this.#shownMs = this.now();
     this.#waitedMs = 0;
     this.#isInTurn = false;
   }
