@@ -22,13 +22,14 @@ export function recoverySentences({ recovered, report }: DataDirectory): string[
       `finds its disk damaged: ${describeDamage(damage)}; ` +
         "it takes no part until it has found out from the others what it may have promised",
     );
+  } else if (hardState.doubt?.kind === "putBack") {
+    sentences.push("was put back, as a leader has told it: it asks the others what it may have promised");
   } else if (recall === "lost") {
     sentences.push("does not trust its disk, as it was told: it asks the others what it may have promised");
   }
-  const why = hardState.doubt?.kind === "putBack" ? "a leader has told it so" : copied;
-  if (why !== undefined && recall === "copied") {
+  if (copied !== undefined && recall === "copied") {
     sentences.push(
-      `finds its files copied or put back: ${why}; it asks the others whether it has promised more since`,
+      `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`,
     );
   }
   return sentences;

@@ -68,13 +68,13 @@ export function hashAnswer(state: ServerState, hashIndex: number): { hashIndex: 
 }
 
 /**
- * A follower answers. If it was away for long, nobody has waited for witnesses meanwhile: they get their time anew. If it
- * gets a snapshot, its state will be another than the one that differed, and must not count against the leader.
+ * A follower answers. If it was away for long, it may have started again, and nobody has waited for witnesses meanwhile:
+ * the search begins anew, and they get their time anew.
  */
-export function maybeForgetDispute(state: ServerState, { heardMs, comparison, mode }: Progress): void {
-  const wasAway = !isWithin(state, WITNESS_TIMEOUTS, heardMs);
-  if (wasAway) comparison.disputedSinceMs = undefined;
-  if (comparison.differsAt > 0 && (wasAway || mode === "snapshot")) giveUpSearch(comparison);
+export function maybeForgetDispute(state: ServerState, { heardMs, comparison }: Progress): void {
+  if (isWithin(state, WITNESS_TIMEOUTS, heardMs)) return;
+  comparison.disputedSinceMs = undefined;
+  giveUpSearch(comparison);
 }
 
 /** Compares a follower's answer. */
@@ -136,10 +136,11 @@ function noteUnanswered(leader: Leader, compared: StateComparison): void {
 }
 
 /**
- * One of the two no longer has the hash that differed. The follower may have started again, and be sound: it must not
+ * One of the two no longer has the hash that differed. The follower may have started again or got a snapshot, and be sound: it must not
  * count against the leader. If it is not sound, the next entry shows that.
  */
-function giveUpSearch(compared: StateComparison): void {
+export function giveUpSearch(compared: StateComparison): void {
+  if (compared.differsAt === 0) return;
   compared.differsAt = 0;
   searchAfter(compared, 0);
 }

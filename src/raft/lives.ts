@@ -73,9 +73,8 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
     state.outbox.tell({ kind: "runsElsewhere", saidBy: from });
   }
   // A later life stands in the logs of the others. But only this leader knows that a disk was put back, and it may die.
-  const isPutBack = life === state.life;
-  if (isPutBack) state.notePutBack();
-  becomeRejoining(state, isPutBack ? "copied" : "lost", `node ${from} knows that it has forgotten something`);
+  if (life === state.life) state.notePutBack();
+  becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
 }
 
 /**

@@ -14,6 +14,7 @@
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../packraft/mod.ts";
 import { maybeFreshen } from "./ages.ts";
+import { giveUpSearch } from "./divergence.ts";
 import { noteHeard } from "./followers.ts";
 import {
   becomeProbe,
@@ -149,6 +150,7 @@ export function handleInstallSnapshotResponse(
   if (response.installed) {
     maybeAdvance(progress, response.lastIncludedIndex);
     if (transfer !== undefined && transfer.index <= progress.matchIndex) {
+      giveUpSearch(progress.comparison);
       becomeProbe(progress, progress.matchIndex + 1);
     }
   } else if (transfer?.index === response.lastIncludedIndex) {

@@ -60,7 +60,7 @@ export interface HardState {
 
 /** What a node knows against its own files. It ends when the others have let the node go on. */
 export type Doubt =
-  /** A leader has found that its disk was put back. Its files count as copied ones. */
+  /** A leader has found that its disk was put back. It surely lacks something, so its recall is lost. */
   | { readonly kind: "putBack" }
   /**
    * It began on an operator's word that the cluster is new (`new_cluster.ts`). That counts only while its log is empty.

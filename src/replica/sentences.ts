@@ -240,7 +240,7 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `${whyRejoining(event.recall)}; it asks all others, and waits for ${nodeList(event.silent)}`;
     case "rejoined":
       return event.term === 0
-        ? "begins: no node of the cluster has a past"
+        ? "begins: it knows of no node of the cluster that has a past"
         : `takes part again, from term ${event.term} on`;
     case "rejoinImpossible":
       return event.without.length === 0

@@ -21,10 +21,9 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     const { hardState, recall } = directory.recovered;
     if (recall !== "copied") throw new Error(`${path}: the recall is ${recall}, and not that of a copy`);
     // The first batch begins a new segment, and its header says where the directory is.
-    const { owedEnd: _, doubt, ...trusted } = hardState;
-    // Whoever adopts says that these files are the newest, and not that the node never had others.
-    const adopted = doubt?.kind === "vouchedFor" ? { ...trusted, doubt } : trusted;
-    directory.append({ sequence: 1, hardState: adopted, entries: [] });
+    // A doubt stays: whoever adopts says that these files are the newest, and not that the node never had others.
+    const { owedEnd: _, ...trusted } = hardState;
+    directory.append({ sequence: 1, hardState: trusted, entries: [] });
     directory.sync();
   } finally {
     directory.close();

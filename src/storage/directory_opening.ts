@@ -281,7 +281,7 @@ export function recallOf(
 ): Recall {
   if (!log.hasHardState && !hasSnapshot && damage === undefined) return "new";
   if (damage !== undefined || isRejoining === true) return "lost";
-  if (log.hardState.doubt?.kind === "putBack") return "copied";
+  if (log.hardState.doubt?.kind === "putBack") return "lost";
   // A copied directory may have begun, and still lack what others had: then it asks once more, or a person adopts it.
   const { hardState: { owedEnd }, entries, base } = log;
   const end = { index: lastIndexAfter(base, entries), term: entries.at(-1)?.term ?? base.term };

@@ -163,10 +163,10 @@ Deno.test("DataDirectory.open() refuses another cluster's and another node's dir
   assertMatch(node.message, /belongs to node 2, this is node 3/);
 });
 
-Deno.test("a doubt is kept, with and without an end that is owed; files that were put back stay copied ones", () => {
+Deno.test("a doubt is kept, with and without an end that is owed; a node that was put back stays lost", () => {
   const doubts = [
     [{ kind: "vouchedFor", firstVoteTerm: 1 }, "whole"],
-    [{ kind: "putBack" }, "copied"],
+    [{ kind: "putBack" }, "lost"],
   ] as const;
   for (const [doubt, recall] of doubts) {
     for (const owed of [{}, { owedEnd: { index: 1, term: 1 } }]) {
@@ -181,18 +181,16 @@ Deno.test("a doubt is kept, with and without an end that is owed; files that wer
   }
 });
 
-Deno.test("to adopt files ends the doubt that they were put back, but not the one about --new-cluster", () => {
-  const vouchedFor = { kind: "vouchedFor", firstVoteTerm: 0 } as const;
-  for (const [doubt, left] of [[{ kind: "putBack" }, undefined], [vouchedFor, vouchedFor]] as const) {
-    const disk = makeDisk();
-    const { storage } = open(disk);
-    storage.append(persist({ currentTerm: 1, votedFor: 0, doubt }));
-    storage.close();
-    copyDirectory(disk, "d", "copy");
-    adoptDirectory(disk, "copy", IDENTITY);
-    const { recall, hardState } = open(disk, {}, "copy").storage.recovered;
-    assertEquals([recall, hardState.doubt], ["whole", left]);
-  }
+Deno.test("a node is still vouched for when its files are adopted", () => {
+  const disk = makeDisk();
+  const doubt = { kind: "vouchedFor", firstVoteTerm: 0 } as const;
+  const { storage } = open(disk);
+  storage.append(persist({ currentTerm: 1, votedFor: 0, doubt }));
+  storage.close();
+  copyDirectory(disk, "d", "copy");
+  adoptDirectory(disk, "copy", IDENTITY);
+  const { recall, hardState } = open(disk, {}, "copy").storage.recovered;
+  assertEquals([recall, hardState.doubt], ["whole", doubt]);
 });
 
 Deno.test("a copy is noticed at every start, until the node has said with which term or life it goes on", () => {

@@ -22,6 +22,18 @@ function spoil(c: Stage, node: NodeId): void {
   for (const value of ["2", "3", "4"]) c.beginPut("x", value, { at: c.leader });
 }
 
+/** Node 1 has seen that a node differs, and has not judged it yet. */
+function untilSeenToDiffer(c: Stage, node: NodeId): void {
+  spoil(c, node);
+  c.until("node 1 sees a difference", () => (c.view(1)?.progress?.get(node)?.comparison.differsAt ?? 0) > 0);
+}
+
+/** Node 1 goes on until only a snapshot can help a node that is away. */
+function leaveBehind(c: Stage): void {
+  for (let i = 0; i < 30; i++) c.put("x", `${i}`, { at: 1 });
+  c.snapshot(1);
+}
+
 export const STATE_SCENARIOS = [
   scenario("wrong-follower", {
     nodes: 3,
@@ -114,11 +126,9 @@ export const STATE_SCENARIOS = [
     stresses: STOPS,
   }, (c) => {
     beginAlike(c);
-    spoil(c, 3);
-    c.until("node 1 sees a difference", () => (c.view(1)?.progress?.get(3)?.comparison.differsAt ?? 0) > 0);
+    untilSeenToDiffer(c, 3);
     c.crash(3);
-    for (let i = 0; i < 30; i++) c.put("x", `${i}`, { at: 1 });
-    c.snapshot(1);
+    leaveBehind(c);
     c.advance(1_000);
     c.restart(3);
     c.until("node 3 has caught up", () => c.hasCaughtUp(3));
@@ -126,6 +136,23 @@ export const STATE_SCENARIOS = [
     spoil(c, 2);
     c.until("node 2 stops", () => !c.isUp(2), 3_000);
     c.expect("node 1 leads on", c.leader === 1);
+  }),
+
+  scenario("wrong-and-no-room", {
+    nodes: 3,
+    says: "a wrong state is found though the snapshot that would replace it finds no room",
+    source: "decision 0013",
+    settings: { segmentBytes: 900, keptLogBytes: 0 },
+    stresses: STOPS,
+  }, (c) => {
+    beginAlike(c);
+    untilSeenToDiffer(c, 3);
+    c.isolate(3);
+    c.fill(3);
+    leaveBehind(c);
+    c.heal();
+    c.until("node 3 stops", () => !c.isUp(3));
+    c.free(3);
   }),
 
   scenario("wrong-state-in-mayhem", {
