@@ -136,8 +136,8 @@ function noteUnanswered(leader: Leader, compared: StateComparison): void {
 }
 
 /**
- * One of the two no longer has the hash that differed. The follower may have started again or got a snapshot, and be sound: it must not
- * count against the leader. If it is not sound, the next entry shows that.
+ * One of the two no longer has the hash that differed. The follower may have started again or got a snapshot, and be
+ * sound: it must not count against the leader. If it is not sound, the next entry shows that.
  */
 export function giveUpSearch(compared: StateComparison): void {
   if (compared.differsAt === 0) return;
