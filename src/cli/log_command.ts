@@ -77,9 +77,7 @@ function* textLines(inspection: Inspection, range: Range): Generator<string> {
   const whose = owner === undefined
     ? "nobody's, as far as can be read"
     : `node ${owner.node} of cluster "${owner.clusterId}"`;
-  yield `${inspection.path}: ${whose}; term ${hardState.currentTerm}, ${
-    hardState.votedFor === 0 ? "no vote" : `vote for node ${hardState.votedFor}`
-  }, entries up to ${lastIndex}`;
+  yield `${inspection.path}: ${whose}; ${termAndVote(hardState)}, entries up to ${lastIndex}`;
   for (const { path, index, bytes, use } of snapshots) {
     yield `${nameOf(path)}: a snapshot up to entry ${index}, ${sizeOf(bytes)}${noteOfUse(use)}`;
   }
@@ -115,17 +113,19 @@ function* textOfSegment(
   }
 }
 
+function termAndVote({ currentTerm, votedFor }: Inspection["hardState"]): string {
+  return `term ${currentTerm}, ${votedFor === 0 ? "no vote" : `vote for node ${votedFor}`}`;
+}
+
 function textOfRecord(record: InspectedRecord, machine: string): string {
   if (record.kind !== "record") return `${record.kind.toUpperCase()} ${record.bytes} B: ${record.problem}`;
   const { content } = record;
   switch (content.type) {
     case "hardState": {
-      const { currentTerm, votedFor, life, doubt } = content.hardState;
+      const { life, doubt } = content.hardState;
       const since = life === undefined ? "" : `, in the life that began with entry ${life}`;
       const doubted = doubt === undefined ? "" : `, ${DOUBTS[doubt.kind]}`;
-      return `term ${currentTerm}, ${
-        votedFor === 0 ? "no vote" : `vote for node ${votedFor}`
-      }${since}${doubted}`;
+      return `${termAndVote(content.hardState)}${since}${doubted}`;
     }
     case "mark":
       return `written at ${
