@@ -14,6 +14,9 @@ export class OpaqueState extends ReplicatedState {
 
   /** It carries out no command, so none is too new for it. */
   protected override requireLevels(): void {}
+
+  /** It keeps nothing of the pages. */
+  protected override requireRestored(): void {}
 }
 
 class OpaqueMachine implements StateMachine {

@@ -6,8 +6,18 @@
  *
  * @module
  */
+import { crc32 } from "../../packraft/mod.ts";
+
+/** One number for all bytes of these pages. */
+export function checksumOf(pages: Iterable<Uint8Array>): number {
+  let checksum = 0;
+  for (const page of pages) checksum = crc32(page, checksum);
+  return checksum;
+}
 
 export class PageSource implements Iterable<Uint8Array> {
+  /** {@linkcode checksumOf} the pages that were taken since this was 0. */
+  checksum = 0;
   readonly #pages: Iterator<Uint8Array>;
   #isOver = false;
   #hasFailed = false;
@@ -27,7 +37,9 @@ export class PageSource implements Iterable<Uint8Array> {
     try {
       const { done, value } = this.#pages.next();
       this.#isOver = done === true;
-      return done === true ? undefined : value;
+      if (done === true) return undefined;
+      this.checksum = crc32(value, this.checksum);
+      return value;
     } catch (error) {
       this.#isOver = true;
       this.#hasFailed = true;

@@ -12,7 +12,6 @@
 import {
   BatchCursor,
   type Configuration,
-  crc32,
   decodeMembership,
   type Entry,
   MAX_PAGE_BYTES,
@@ -23,12 +22,12 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { dueOf, restoreAtOnce } from "./checked_calls.ts";
-import { mixed, scrambled } from "./digests.ts";
+import { digestOfData, digestWithResult, mixed, scrambled } from "./digests.ts";
 import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { estimateOf } from "./estimates.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
-import { PageSource } from "./page_source.ts";
+import { checksumOf, PageSource } from "./page_source.ts";
 import { type Done, Sessions, type WriteResult } from "./sessions.ts";
 import { headPage, malformed, readHead, readSessions, sessionPages } from "./snapshot_pages.ts";
 import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
@@ -304,6 +303,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const head = headPage({
       lastApplied: this.#lastApplied,
       historyDigest: this.#historyDigest,
+      digest: this.digest,
       sessionCount: this.sessions.clientCount,
       time: this.#time,
       machineName: this.machine.name,
@@ -349,28 +349,45 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    * pages are invalid, or their iterator throws, the state is that of the beginning too, and the error is rethrown.
    *
    * @throws PackraftError for pages that are not those of such a state
+   * @throws MachineError if the machine makes another state of them
    */
   restore(pages: Iterable<Uint8Array>): void {
     this.#forget();
     const source = new PageSource(pages);
     try {
       const head = source.next();
-      if (head !== undefined) this.#restoreHead(head, source);
+      const digest = head && this.#restoreHead(head, source);
+      source.checksum = 0;
       restoreAtOnce(this.machine, source, this.#lastApplied);
       if (source.next() !== undefined) throw malformed("the machine does not know what to do with all pages");
+      if (digest !== undefined) this.requireRestored(digest, source.checksum);
     } catch (error) {
       this.#beginAnew();
-      const isOurs = error instanceof PackraftError || error instanceof OutdatedProgramError ||
-        error instanceof OtherLevelsError;
+      const isOurs = [PackraftError, MachineError, OutdatedProgramError, OtherLevelsError]
+        .some((Kind) => error instanceof Kind);
       if (isOurs || source.hasFailed) throw error;
-      throw malformed(`"${this.machine.name}" cannot read it: ${messageOf(error)}`);
+      throw malformed(`"${this.machine.name}" cannot read it: ${messageOf(error)}`, error);
     } finally {
       source.close();
     }
   }
 
-  #restoreHead(page: Uint8Array, source: PageSource): void {
-    const { lastApplied, historyDigest, sessionCount, time, machineName, configuration } = readHead(page);
+  /**
+   * All nodes restore alike, so their comparison would not show what a machine drops here. Either sign is enough: a
+   * later version may have other pages for the same state, or a mended digest.
+   */
+  protected requireRestored(digest: number, checksum: number): void {
+    if (this.digest === digest || checksumOf(this.#machinePages()) === checksum) return;
+    throw this.#broken(
+      `has restored another state than it captured after entry ${this.#lastApplied}: both its digest and its pages differ`,
+    );
+  }
+
+  /** Returns the digest that the state had. */
+  #restoreHead(page: Uint8Array, source: PageSource): number {
+    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = readHead(
+      page,
+    );
     this.requireLevels(configuration); // before the machine reads what it may not understand
     const { name } = this.machine;
     if (machineName !== name) {
@@ -387,6 +404,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#historyDigest = historyDigest;
     this.#time = time;
     this.#configuration = configuration;
+    return digest;
   }
 
   #beginAnew(): void {
@@ -412,24 +430,3 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 }
 
 const NO_PAGE = new Uint8Array();
-
-/** The digest of a history that goes on with an entry of which nothing but its bytes is known. */
-function digestOfData(history: number, index: number, data: Uint8Array): number {
-  return scrambled(mixed(mixed(history, index), crc32(data)));
-}
-
-/** Different for different results of one entry, and hardly ever equal for two. */
-function digestWithResult(history: number, result: WriteResult): number {
-  switch (result.kind) {
-    case "done": {
-      const digest = mixed(history, result.index * 4);
-      return result.result.length === 0 ? digest : mixed(digest, crc32(result.result) + 1);
-    }
-    case "stale":
-      return mixed(history, 3);
-    case "taken":
-      return mixed(history, 11);
-    case "invalid":
-      return mixed(history, 7);
-  }
-}

@@ -4,8 +4,9 @@
  *
  * ```
  * the head, the first page
- *   0      varint content version (6), lastApplied, history digest, number of sessions, the time of day and how much time
- *          has passed, as logged; text name of the machine; then the members as of lastApplied: CONFIGURATION of packraft
+ *   0      varint content version (7), lastApplied, history digest, digest of the whole state, number of sessions, the
+ *          time of day and how much time has passed, as logged; text name of the machine; then the members as of
+ *          lastApplied: CONFIGURATION of packraft
  *
  * session pages, until all sessions are there: first the client that has not written for longest
  *   0   4  number of sessions in this page, from 1
@@ -35,12 +36,14 @@ import { bytesOf, type Kept, keptOf, type Session, type Sessions } from "./sessi
 import type { LoggedTime } from "./state_machine.ts";
 
 const PAGE_BYTES = 64 * 1024;
-const CONTENT_VERSION = 6;
+const CONTENT_VERSION = 7;
 
 /** What the head says. */
 export interface SnapshotHead {
   readonly lastApplied: number;
   readonly historyDigest: number;
+  /** That of the history and the machine together, as nodes compare it. */
+  readonly digest: number;
   readonly sessionCount: number;
   readonly time: LoggedTime;
   readonly machineName: string;
@@ -50,8 +53,10 @@ export interface SnapshotHead {
 
 export function headPage(head: SnapshotHead): Uint8Array {
   const writer = new ByteWriter(64);
-  const { lastApplied, historyDigest, sessionCount, time, machineName, configuration } = head;
-  for (const number of [CONTENT_VERSION, lastApplied, historyDigest, sessionCount]) writer.varint(number);
+  const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = head;
+  for (const number of [CONTENT_VERSION, lastApplied, historyDigest, digest, sessionCount]) {
+    writer.varint(number);
+  }
   writer.varint(time.timeMs);
   writer.varint(time.elapsedMs);
   writer.text(machineName, MAX_MACHINE_NAME_BYTES);
@@ -65,6 +70,7 @@ export function readHead(page: Uint8Array): SnapshotHead {
   const head = {
     lastApplied: readLastApplied(reader),
     historyDigest: reader.varint(),
+    digest: reader.varint(),
     sessionCount: reader.varint(),
     time: { timeMs: reader.varint(), elapsedMs: reader.varint() },
     machineName: reader.text(MAX_MACHINE_NAME_BYTES),
@@ -163,6 +169,8 @@ function requireEnd(reader: ByteReader): void {
 }
 
 /** The error for pages that cannot be loaded. */
-export function malformed(problem: string): PackraftError {
-  return new PackraftError("invalidValue", `not a snapshot of this state: ${problem}`);
+export function malformed(problem: string, cause?: unknown): PackraftError {
+  const error = new PackraftError("invalidValue", `not a snapshot of this state: ${problem}`);
+  if (cause !== undefined) error.cause = cause;
+  return error;
 }

@@ -155,11 +155,13 @@ export function restoreFrom(file: ReadFile, state: RestorableState): BodySum {
     state.restore(pages());
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
-    throw new DataDirectoryError(
+    const refusal = new DataDirectoryError(
       file.path,
       `${file.path}: every byte is what was written, and this build cannot read it (${error.message}): ` +
         "use the build that wrote it",
     );
+    refusal.cause = error.cause ?? error; // what a machine has thrown shows where to mend it
+    throw refusal;
   }
   if (sum === undefined) throw new Error("the state was restored from a part of its pages");
   return sum;

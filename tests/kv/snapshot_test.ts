@@ -210,7 +210,7 @@ Deno.test("pages that are no snapshot of a store are refused", () => {
     "all of the machine missing, but its head": [head, sessions, machineHead],
     "pairs twice": [head, sessions, ...heads, pairs, pairs],
     "pairs before sessions": [head, ...heads, pairs, sessions],
-    "another version": [changed(head, 0, 6, 9), sessions, ...heads, pairs],
+    "another version": [changed(head, 0, 7, 9), sessions, ...heads, pairs],
     "another version of the pairs": [head, sessions, changed(machineHead, 0, 2, 9), spaceHead, pairs],
     "another machine": [otherMachine, sessions, ...heads, pairs],
     "more than its content": [head, sessions, ...heads, longer(pairs)],

@@ -295,6 +295,44 @@ Deno.test("restore() refuses the snapshot of another machine, and what the machi
   }
 });
 
+Deno.test("restore() keeps what a machine has thrown as the cause", () => {
+  const pages = stateAfter("unreadable").snapshotPages();
+  const { cause } = assertThrows(() => stateAfter().restore(pages), PackraftError);
+  assertEquals(`${cause}`, "RangeError: what is this?");
+});
+
+Deno.test("a machine that restores less than it captured is named as broken, and nothing of that state is left", () => {
+  class Forgetful extends Obedient {
+    override restore(pages: Iterable<Uint8Array>): void {
+      super.restore([...pages].slice(0, 1));
+    }
+  }
+  const state = new ReplicatedState(new Forgetful());
+  assertThrows(
+    () => state.restore(stateAfter("a", "b").snapshotPages()),
+    MachineError,
+    "has restored another state than it captured after entry 2",
+  );
+  assertEquals([state.lastApplied, state.machine.last], [0, ""]);
+});
+
+Deno.test("a later version of a machine may have other pages, or another digest", () => {
+  class OtherPages extends Obedient {
+    override capture(): Uint8Array[] {
+      return [encoder.encode(JSON.stringify([this.last, this.runs]))];
+    }
+  }
+  class OtherDigest extends Obedient {
+    override get digest(): number {
+      return ~this.runs;
+    }
+  }
+  for (const machine of [new OtherPages(), new OtherDigest()]) {
+    new ReplicatedState(machine).restore(stateAfter("a", "b").snapshotPages());
+    assertEquals([machine.last, machine.runs], ["b", 2]);
+  }
+});
+
 Deno.test("snapshotPages() does not let a page out that could not be read again", () => {
   assertThrows(() => [...stateAfter("nothing").snapshotPages()], MachineError, "captured a page of 0 B");
 });
