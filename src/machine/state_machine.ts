@@ -125,6 +125,7 @@ export interface StateMachine {
   /**
    * Forgets everything, and takes over the state that `capture` gave, here or on another node, right after the entry at
    * `lastApplied`. The machine may keep the memory of the pages. If it throws, it is called again without pages.
+   * Afterwards it must have the digest that it had then, or capture the same pages. Else the node ends.
    */
   restore(pages: Iterable<Uint8Array>, lastApplied?: number): void;
 
@@ -150,7 +151,7 @@ export interface Subscription {
    * refuses subscriptions when they take too much together. So what a subscription holds should not grow.
    */
   readonly sizeBytes?: number;
-  /** Nobody wants to know any more. */
+  /** Nobody wants to know any more, or it is over. The node calls this once, however it ends. */
   end(): void;
 }
 

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { StateMachine } from "../machine/mod.ts";
+import { estimateOf, type StateMachine } from "../machine/mod.ts";
 import type { Timers } from "./platform.ts";
 
 /** Writes add a few megabytes at most in this time. */
@@ -55,7 +55,7 @@ export class LongReaders<Reader> {
     this.#cancelCheck = undefined;
     const { machine, shareBytes, close } = this.#options;
     for (const reader of this.#readers) {
-      const { surplusBytes = 0 } = machine;
+      const surplusBytes = estimateOf(machine, "surplusBytes");
       if (surplusBytes <= shareBytes || this.#readers.size === 1) break;
       this.#readers.delete(reader);
       close(

@@ -108,7 +108,7 @@ export class NewsStream {
       }
     }
     this.#hasNews = !isDrained;
-    if (isDrained && this.#subscription.isOver === true) this.#becomeOver();
+    if (isDrained && this.#subscription.isOver === true) this.end();
     if (isDrained && news.length === 0 && !this.#isOver && this.#isOutOfTouch()) {
       this.end();
       return outOfTouch();
@@ -117,25 +117,25 @@ export class NewsStream {
     return { type: "SubscribeResponse", isOver: this.#isOver, toldUpTo, news };
   }
 
-  /** Nobody wants to know any more. */
+  /** Nobody wants to know any more, or there is no more. The machine hears of that once. */
   end(): ClientResponseOf<"SubscribeResponse"> {
+    if (!this.#isOver) this.#becomeOver();
+    return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
+  }
+
+  #becomeOver(): void {
+    this.#isOver = true;
     try {
       this.#subscription.end();
     } catch {
       // This runs while a connection or the node closes, and that must go on. No state and no answer depends on it.
     }
-    this.#becomeOver();
-    return { type: "SubscribeResponse", isOver: true, toldUpTo: 0, news: [] };
-  }
-
-  #becomeOver(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
     this.onOver();
   }
 
   #changed(): void {
-    if (this.#hasNews) return;
+    // After the end it would be sent again, and give its memory back to the node's account again.
+    if (this.#hasNews || this.#isOver) return;
     this.#hasNews = true;
     this.onNews();
   }

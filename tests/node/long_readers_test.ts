@@ -32,6 +32,10 @@ Deno.test("slow readers may keep a copy of the data and their share, and beyond 
   assertEquals(closedOf(70, 70, 70, 70), [0, 1]);
 });
 
+Deno.test("an estimate that is no number closes nobody", () => {
+  assertEquals(closedOf(NaN, 500), []);
+});
+
 Deno.test("the last reader may finish, whatever it keeps", () => {
   assertEquals(closedOf(500), []);
   assertEquals(closedOf(500, 500), [0]);

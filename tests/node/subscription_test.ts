@@ -1,5 +1,6 @@
 /** News on its way to clients: from a node's state to a socket, and no faster than it is read. */
 import { assert, assertEquals } from "@std/assert";
+import { Counter } from "../../examples/counter/counter.ts";
 import {
   ByteReader,
   ByteWriter,
@@ -142,6 +143,25 @@ Deno.test("who reads slowly is told in pieces, others in between, and in the end
   for (let i = 0; i < 100; i++) world.put(`more ${i}`, 20_000);
   assertEquals(told(subscriptions, 1), ["slow gone over"]);
   assertEquals(subscriptions.size, 1);
+});
+
+Deno.test("a subscription that the machine calls over is ended, once, and no later change brings it back", () => {
+  const counts = { machineEnds: 0, releases: 0 };
+  let changed = () => {};
+  const subscribe = (_question: Uint8Array, onChanged: () => void) => {
+    changed = onChanged;
+    return { next: () => undefined, isOver: true, end: () => void counts.machineEnds++ };
+  };
+  const state = new ReplicatedState(Object.assign(new Counter(), { subscribe }));
+  const subscriptions = new Subscriptions(new World().timers);
+  const news = new NewsStream(state, new Uint8Array());
+  subscriptions.add("once", news, () => {}, () => counts.releases++);
+  assertEquals(told(subscriptions), ["once over"]);
+  assertEquals(counts, { machineEnds: 1, releases: 1 });
+  changed();
+  news.end();
+  assertEquals(told(subscriptions), []);
+  assertEquals(counts, { machineEnds: 1, releases: 1 });
 });
 
 // ------------------------------------------------------------------------------------- a real node
