@@ -51,10 +51,11 @@ export class MachineHost {
     this.#lend = lend;
   }
 
-  /** Applies a command as the next entry, and returns the result. Time passes before it. */
+  /** Applies a command as the next entry, and returns the result. Time passes before the first of a batch. */
   apply(command: Uint8Array): Uint8Array {
+    const { elapsedMs } = this.#place;
     this.#goTo(this.#appliedCount + 1);
-    const due = dueOf(this.#machine);
+    const due = this.#place.elapsedMs === elapsedMs ? undefined : dueOf(this.#machine);
     if (due !== undefined && (due.timeMs <= this.#place.timeMs || due.elapsedMs <= this.#place.elapsedMs)) {
       this.#machine.passTime?.({ ...this.#place });
     }
@@ -125,10 +126,15 @@ export class MachineHost {
 /** Pauses grow by this factor, from a millisecond to some weeks, and then begin anew. So short and long timers ring. */
 const PAUSES = { factor: 1.45, count: 60 };
 
+/** Of every so many commands, the last few are one batch: they have the same time, and only their order differs. */
+const BATCHES = { every: 7, length: 3 };
+
 /** Where the command with this number stands in the log, counted from 0, and what time it is there. */
 function placeOf(number: number): EntryPlace {
   const { factor, count } = PAUSES;
-  const pausedMs = Math.floor(Math.floor(number / count) * factor ** count + factor ** (number % count));
-  const index = 3 * number + 1;
-  return { index, timeMs: 1_000 * index + pausedMs, elapsedMs: 10 * index + pausedMs };
+  const inBatch = Math.max(0, number % BATCHES.every - (BATCHES.every - BATCHES.length));
+  const first = number - inBatch;
+  const pausedMs = Math.floor(Math.floor(first / count) * factor ** count + factor ** (first % count));
+  const index = 3 * first + 1;
+  return { index: index + inBatch, timeMs: 1_000 * index + pausedMs, elapsedMs: 10 * index + pausedMs };
 }

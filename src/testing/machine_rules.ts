@@ -13,6 +13,7 @@ import {
 import { digestOf, shownKind, type Subscription } from "../machine/mod.ts";
 import type { MachineHost } from "./machine_host.ts";
 import { changesCommand, ignoresOffset, keepsCommand, sharedAnswer } from "./memory_rules.ts";
+import { movingAnswers, movingCapture, overlappingReaders, queryAcrossRestore } from "./moment_rules.ts";
 import { inAnotherWorld } from "./other_world.ts";
 import { differenceOf, digestOfAll, pagesOf, shown, stateOf, type Trial } from "./trial.ts";
 
@@ -49,6 +50,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: "restore() brings back all that was captured, and nothing else", problemOf: badRestore },
   { rule: "restore() without pages brings back the beginning", problemOf: badBeginning },
   { rule: "query() answers from the moment at which its first answer was taken", problemOf: movingAnswers },
+  { rule: "queries and captures that overlap show each its own moment", problemOf: overlappingReaders },
   { rule: "a query outlasts restore(), and its end changes nothing", problemOf: queryAcrossRestore },
   { rule: "prepare() changes nothing, whatever the commands", problemOf: changingPreparation },
   { rule: "levelOf() gives a whole number from 0, or Infinity, for any bytes", problemOf: noLevel },
@@ -163,26 +165,6 @@ function wrongSize({ make, commands }: Trial): string | undefined {
   return isNear ? undefined : `it was ${sizeBytes}, and ${captured} B were captured`;
 }
 
-function movingCapture({ make, commands }: Trial): string | undefined {
-  const host = make();
-  const half = commands.length >>> 1;
-  host.applyAll(commands.slice(0, half));
-  const then = pagesOf(host);
-  const [walk, abandoned] = [host.machine.capture(), host.machine.capture()].map((pages) =>
-    pages[Symbol.iterator]()
-  );
-  const first = walk?.next();
-  abandoned?.next();
-  abandoned?.return?.();
-  host.applyAll(commands.slice(half));
-  const pages = first === undefined || first.done === true || walk === undefined
-    ? []
-    : [first.value, ...restOf(walk)];
-  if (digestOfAll(pages) !== then) return "its pages changed when commands were applied during the capture";
-  host.applyAll(commands);
-  if (digestOfAll(pages) !== then) return "pages that it had given changed later";
-}
-
 function badRestore(trial: Trial): string | undefined {
   const { make, commands } = trial;
   const [host, copy] = [make(), make()];
@@ -219,47 +201,6 @@ function badBeginning(trial: Trial): string | undefined {
 function* breakingOff(pages: readonly Uint8Array[]): Generator<Uint8Array> {
   yield* pages.slice(0, -1);
   throw new Error("the disk failed");
-}
-
-function movingAnswers({ make, commands, questions }: Trial): string | undefined {
-  const half = commands.length >>> 1;
-  for (const question of questions) {
-    const host = make();
-    host.applyAll(commands.slice(0, half));
-    if (!changesAnswers(host, question, () => host.applyAll(commands.slice(half)))) continue;
-    return `the answers to ${shown(question)} changed when commands were applied during the query`;
-  }
-}
-
-/** A follower may answer a long query while its leader sends it a snapshot. */
-function queryAcrossRestore(trial: Trial): string | undefined {
-  const { make, commands, questions } = trial;
-  const half = commands.length >>> 1;
-  const leader = make();
-  leader.applyAll(commands);
-  const restored = stateOf(leader, trial);
-  for (const question of questions) {
-    const host = make();
-    host.applyAll(commands.slice(0, half));
-    const hasChanged = changesAnswers(host, question, () => {
-      host.applyAll(commands.slice(half, half + (half >>> 1)));
-      host.restore(leader.machine.capture(), commands.length);
-    });
-    if (hasChanged) {
-      return `the answers to ${shown(question)} changed when the state was restored during the query`;
-    }
-    const difference = differenceOf(restored, stateOf(host, trial), "when that query had ended");
-    if (difference !== undefined) return difference;
-  }
-}
-
-/** Whether a query has other answers if `meanwhile` runs after the first of them. */
-function changesAnswers(host: MachineHost, question: Uint8Array, meanwhile: () => void): boolean {
-  const then = digestOfAll(host.query(question));
-  const walk = host.query(question)[Symbol.iterator]();
-  const first = walk.next();
-  meanwhile();
-  return first.done !== true && digestOfAll([first.value, ...restOf(walk)]) !== then;
 }
 
 function changingPreparation(trial: Trial): string | undefined {
@@ -407,10 +348,4 @@ function newsOf(subscription: Subscription, keep = (news: Uint8Array) => news): 
 /** Beside news that was kept as it came, this shows a machine that uses one buffer for all. */
 function copyOf(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes); // not slice(): that of a Buffer shares its memory
-}
-
-function restOf(walk: Iterator<Uint8Array>): Uint8Array[] {
-  const rest: Uint8Array[] = [];
-  for (let one = walk.next(); one.done !== true; one = walk.next()) rest.push(one.value);
-  return rest;
 }

@@ -142,6 +142,45 @@ Deno.test("the digest of the example counter tells sums apart that differ only a
 /** Each breaks one rule, in a way in which it is easily broken. */
 const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () => StateMachine])[] = [
   [
+    /overlap show each its own moment.*a capture began during the query .* the newer one did not/,
+    "gives a capture the moment of a query that is still open",
+    class extends Texts {
+      #frozen: string[] | undefined;
+      override *query(question: Uint8Array): Generator<Uint8Array> {
+        this.#frozen = this.texts;
+        try {
+          yield* super.query(question);
+        } finally {
+          this.#frozen = undefined;
+        }
+      }
+      override *capture(): Generator<Uint8Array> {
+        for (const text of this.#frozen ?? this.texts) yield encoder.encode(text);
+      }
+    },
+  ],
+  [
+    /restore\(\).*its answers were different/,
+    "finds the order of its commands by their times, though a batch has one time",
+    class extends Texts {
+      #times = new Map<string, number>();
+      override apply(command: Uint8Array, { elapsedMs }: CommandPlace): Uint8Array {
+        const { length } = this.texts;
+        const result = super.apply(command);
+        for (const text of this.texts.slice(length)) this.#times.set(text, elapsedMs);
+        return result;
+      }
+      override *capture(): Generator<Uint8Array> {
+        yield* [...this.#times].map((pair) => JSON.stringify(pair)).toSorted().map(bytes);
+      }
+      override restore(pages: Iterable<Uint8Array>): void {
+        const pairs = [...pages].map((page): [string, number] => JSON.parse(decoder.decode(page)));
+        this.#times = new Map(pairs.toSorted(([, a], [, b]) => a - b));
+        this.texts = [...this.#times.keys()];
+      }
+    },
+  ],
+  [
     /prepare\(\) changes nothing/,
     "does at once what is only announced",
     class extends Texts {
