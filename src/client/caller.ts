@@ -61,7 +61,7 @@ export class Caller {
   limits(options?: CallOptions): CallLimits {
     const { timeoutMs } = this.#options;
     const nowMs = this.#shared.servers.turnMs;
-    if (options !== undefined) return limitsOf(nowMs, timeoutMs, options);
+    if (options) return limitsOf(nowMs, timeoutMs, options);
     const deadlineMs = nowMs + timeoutMs;
     if (this.#limits.deadlineMs !== deadlineMs) this.#limits = { deadlineMs, timeoutMs, signal: undefined };
     return this.#limits;

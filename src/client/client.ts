@@ -130,8 +130,9 @@ export class DraftyClient {
   }
 
   /**
-   * All pairs as they were at one moment, page by page. The first pages arrive before the node has sent the last, and
-   * memory never holds all of them. If the node goes away before the end, this fails: read again from the start.
+   * All pairs as they were at one moment, page by page. The first pages arrive before the node has sent the last. Memory
+   * holds those that the loop has not taken yet. If the node goes away before the end, this fails: read again from the
+   * start.
    */
   async *pages(options?: CallOptions & { readonly isStale?: boolean }): AsyncGenerator<StalePairs, void> {
     const mode = options?.isStale === true ? "stale" : this.#readFrom;
@@ -185,8 +186,9 @@ export class DraftyClient {
   }
 
   /**
-   * The same answers as they arrive. The first arrive before the node has sent the last, and memory never holds all of
-   * them. To end the query, stop the loop. If the node goes away before the end, this fails: ask again from the start.
+   * The same answers as they arrive. The first arrive before the node has sent the last. Memory holds those that the
+   * loop has not taken yet. To end the query, stop the loop. If the node goes away before the end, this fails: ask again
+   * from the start.
    */
   async *answers(
     question: Uint8Array | string,

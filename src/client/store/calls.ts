@@ -139,7 +139,7 @@ export class StoreCalls {
     return { version: appliedIndex, ranges };
   }
 
-  /** The same, page by page: memory never holds all of it. If the node goes away before the end, this fails. */
+  /** The same, page by page, as they arrive. If the node goes away before the end, this fails. */
   async *readStream(
     read: Read,
     options?: CallOptions,
