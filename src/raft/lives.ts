@@ -88,7 +88,7 @@ export function maybeEndLife(state: ServerState): void {
 }
 
 /**
- * A follower says that its log ends before what it has acknowledged. This may be an old answer, so the leader asks once
+ * A follower says that it lacks an entry that it has acknowledged. This may be an old answer, so the leader asks once
  * more, in a later round. If the follower says it again, its disk was put back to an earlier state.
  */
 export function maybeNoteForgetful(
@@ -98,17 +98,19 @@ export function maybeNoteForgetful(
   progress: Progress,
   response: AppendEntriesResponse,
 ): void {
-  const { conflictTerm, conflictIndex, readRound } = response;
+  const { conflictTerm, conflictIndex, prevLogIndex, readRound } = response;
   const { doubt, matchIndex } = progress;
-  if (conflictTerm > 0 || conflictIndex > matchIndex) return;
-  if (doubt === undefined || conflictIndex > doubt.matchIndex) {
+  // Its log ends too early, or it has an entry again that this leader had replaced.
+  const lackedIndex = conflictTerm > 0 ? prevLogIndex : conflictIndex;
+  if (lackedIndex > matchIndex) return;
+  if (doubt === undefined || lackedIndex > doubt.matchIndex) {
     // The next heartbeat begins the round, and carries it.
     progress.doubt = { round: ++leader.reads.round, matchIndex };
     return;
   }
   const member = memberOf(state.configuration, from);
   if (readRound < doubt.round || member === undefined) return;
-  state.outbox.tell({ kind: "forgetful", node: from, matchIndex, lastIndex: conflictIndex - 1 });
+  state.outbox.tell({ kind: "forgetful", node: from, matchIndex, lackedIndex });
   notify(state, from, member.life, true);
   progress.doubt = undefined;
 }

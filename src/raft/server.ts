@@ -356,6 +356,7 @@ export class RaftServer {
     if (wallMs !== undefined) state.clocks.noteWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#noteDisbelief(from, message.term);
+    maybeDoubtVouching(state, message, speaker); // a node that only asks to begin anew may tell of a past too
     switch (type) {
       case "RejoinRequest":
         return handleRejoinRequest(state, from, message);
@@ -368,7 +369,6 @@ export class RaftServer {
       default:
         break;
     }
-    maybeDoubtVouching(state, message, speaker);
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
     const strange = whyOfAnotherLife(state, from, life, message) ?? whyStrange(state, from, message);
     if (strange !== undefined) return state.outbox.tellIgnored(from, type, strange);

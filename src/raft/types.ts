@@ -384,7 +384,7 @@ export type RaftEvent =
     readonly kind: "forgetful";
     readonly node: NodeId;
     readonly matchIndex: number;
-    readonly lastIndex: number;
+    readonly lackedIndex: number;
   }
   /** The same node runs elsewhere too, and is alive there. */
   | { readonly kind: "runsElsewhere"; readonly saidBy: NodeId }

@@ -251,8 +251,8 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
     case "superseded":
       return `hears from node ${event.saidBy} that it has forgotten something: its directory is an earlier one`;
     case "forgetful":
-      return `finds that node ${event.node} has acknowledged entries up to ${event.matchIndex}, and has them up to ` +
-        `${event.lastIndex} only: its disk was rolled back`;
+      return `finds that node ${event.node} has acknowledged entries up to ${event.matchIndex}, and now lacks ` +
+        `entry ${event.lackedIndex}: its disk was rolled back`;
     case "runsElsewhere":
       return `runs elsewhere too: node ${event.saidBy} hears from it there`;
     case "outdated":

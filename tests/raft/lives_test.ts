@@ -308,7 +308,24 @@ Deno.test("a follower that lacks what it has acknowledged is told so, but not fo
   assertEquals(roundOf(), before + 1, "it is asked once more");
   const ready = lacks(before + 1);
   assertEquals(sentOf(ready, "LifeNotice").map(({ to, message }) => [to, message.hasForgotten]), [[3, true]]);
-  assertEquals(eventsOf(ready, "forgetful"), [{ kind: "forgetful", node: 3, matchIndex: 2, lastIndex: 1 }]);
+  assertEquals(eventsOf(ready, "forgetful"), [{ kind: "forgetful", node: 3, matchIndex: 2, lackedIndex: 2 }]);
+});
+
+Deno.test("a follower that has an entry of an older term again, where it had acknowledged another, is told so too", () => {
+  const leader = settledLeaderOf(VOTERS, 2);
+  leader.propose(1);
+  leader.settle();
+  acknowledge(leader, 3);
+  leader.propose(2);
+  leader.settle();
+  const noticesAfterTwoRounds = (prevLogIndex: number) =>
+    [1, 2].flatMap(() => {
+      const readRound = leader.view.part.name === "leader" ? leader.view.part.reads.round : 0;
+      const refusal = { term: 2, success: false, prevLogIndex, conflictTerm: 1, conflictIndex: 1, readRound };
+      return sentOf(leader.receiveDurably(3, appendResponse(refusal)), "LifeNotice");
+    });
+  assertEquals(noticesAfterTwoRounds(3), [], "it has never acknowledged entry 3");
+  assertEquals(noticesAfterTwoRounds(2).map(({ to, message }) => [to, message.hasForgotten]), [[3, true]]);
 });
 
 // --------------------------------------------------------------------------------------- the cluster

@@ -94,6 +94,31 @@ export const DIRECTORY_SCENARIOS = [
     c.expectSame("x", c.get("x"), "5");
   }),
 
+  scenario("image-with-lost-tail", {
+    nodes: 3,
+    says:
+      "an image is noticed too if its log is long enough, because it has entries that were replaced since",
+    source: "a virtual machine that is set back to a snapshot",
+  }, (c) => {
+    c.elect(3);
+    c.settle();
+    c.isolate(3);
+    for (let i = 0; i < 12; i++) c.beginPut(`lost-${i}`, "1", { at: 3 });
+    c.advance(1_500);
+    c.directories.backUp(3);
+    const tailEnd = c.view(3)?.lastLogIndex ?? 0;
+    c.elect(1);
+    c.heal();
+    c.put("x", "1", { at: 1 });
+    c.settle();
+    c.expect("the image's log is long enough", tailEnd >= (c.view(1)?.lastLogIndex ?? 0), tailEnd);
+    c.directories.putBack(3, "image");
+    c.restart(3);
+    c.until("node 3 has begun anew", () => (c.view(3)?.life ?? 0) > 0 && c.hasCaughtUp(3));
+    c.crash(1);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
   scenario("told-and-restarted", {
     nodes: 3,
     says:

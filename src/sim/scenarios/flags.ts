@@ -91,6 +91,32 @@ export const FLAG_SCENARIOS = [
     c.expectSame("x", c.get("x"), "1");
   }),
 
+  scenario("vouched-for-and-asked", {
+    nodes: 3,
+    says:
+      "a node that began alone by --new-cluster learns of the past also from one that only asks to begin anew",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    const appends = c.drop(({ type }, _, to) => type === "AppendEntriesRequest" && to === 2);
+    c.elect(1);
+    c.isolate(2);
+    appends.end();
+    c.put("x", "1", { at: 1 });
+    c.advance(1_500);
+    c.directories.backUp(1);
+    c.crash(1);
+    c.advance(100); // node 3 is not to hear its last words
+    c.directories.leaveFlag(3, "isNewCluster");
+    c.wipe(3);
+    c.restart(3);
+    c.until("node 3 has begun", () => c.role(3) === "preCandidate");
+    c.directories.putBack(1, "copies");
+    c.restart(1);
+    c.advance(1_000);
+    c.heal();
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
   scenario("backups-of-the-beginning", {
     nodes: 3,
     says:
