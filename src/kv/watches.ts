@@ -110,7 +110,8 @@ export class Watches {
   end(watcher: StoreWatcher): void {
     const { space } = watcher.watch;
     const index = this.#indexes.get(space);
-    if (index === undefined || !this.#watchers.delete(watcher)) return;
+    // One that watches only empty ranges is in no index, and its space may have none by now.
+    if (!this.#watchers.delete(watcher) || index === undefined) return;
     for (const hash of watcher.keys.hashes) index.removeKey(watcher, hash);
     for (const range of watcher.ranges) index.ranges.remove(range);
     if (!index.isEmpty) return;

@@ -47,23 +47,38 @@ export class ByteRoom {
   }
 }
 
-/** The part of a room that one kind of holder may have, so that the others always have the rest. */
+/**
+ * The part of a room that one kind of data may have, so that the others always have the rest. Each holder may have a
+ * little of its own outside the part: else one that fills the part would lock all others out.
+ */
 export class RoomPart {
   readonly #room: ByteRoom;
   readonly #maxBytes: number;
+  readonly #ownBytes: number;
+  /** What each holder has of its own. */
+  readonly #owned = new WeakMap<object, { bytes: number }>();
   #bytes = 0;
 
-  constructor(room: ByteRoom, maxBytes: number) {
+  constructor(room: ByteRoom, maxBytes: number, ownBytes: number) {
     this.#room = room;
     this.#maxBytes = maxBytes;
+    this.#ownBytes = ownBytes;
   }
 
-  hasRoomFor(bytes: number): boolean {
-    return this.#bytes + bytes <= this.#maxBytes;
+  /** Whether it has less left than one holder may have of its own. */
+  get isNearlyFull(): boolean {
+    return this.#bytes + this.#ownBytes > this.#maxBytes;
   }
 
-  /** Counts bytes until the returned function is called, once. */
-  hold(bytes: number): () => void {
+  /** Counts bytes until the returned function is called, once. Returns undefined if there is no room for them. */
+  hold(holder: object, bytes: number): (() => void) | undefined {
+    const owned = this.#owned.get(holder) ?? { bytes: 0 };
+    this.#owned.set(holder, owned);
+    if (owned.bytes + bytes <= this.#ownBytes) {
+      owned.bytes += bytes;
+      return () => void (owned.bytes -= bytes);
+    }
+    if (this.#bytes + bytes > this.#maxBytes) return undefined;
     this.#change(bytes);
     return () => this.#change(-bytes);
   }

@@ -61,8 +61,6 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   readonly #shared: SharedWriting;
   /** The part of `unread` that belongs to this connection. */
   #unreadBytes = 0;
-  /** The memory that its long answers keep of their requests. The listener counts it. */
-  keptBytes = 0;
   /** The answer to every request after the client has asked for another cluster. */
   refusal: ClientResponse | undefined;
   /** The cluster that the client means, for as long as this node does not know its own uid to compare. */
@@ -103,8 +101,9 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (identity !== undefined) this.identities.add(identity);
   }
 
+  /** A refusal is not owed. Else strangers who never read theirs would keep their places, and every newcomer out. */
   override isOwedAnAnswer(): boolean {
-    return this.#inFlight > 0;
+    return this.#inFlight > 0 && this.isWelcome();
   }
 
   override isWelcome(): boolean {
@@ -265,8 +264,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   /** The client has taken a part of the present write. */
   taken(bytesLeft: number): void {
-    this.tookSome();
-    if (bytesLeft > 0) return;
+    if (bytesLeft > 0) return this.tookSome();
+    this.tookAll(); // the next write may have to wait for room, and that is not this client's fault
     if (this.#leaving !== undefined) this.#shared.buffers.giveBack(this.#leaving);
     this.#leaving = undefined;
     this.#countUnread();

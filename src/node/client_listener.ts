@@ -24,10 +24,10 @@ import {
   badRequest,
   clusterRefusalOf,
   encryptionRefusalOf,
+  noRoomFor,
   notAllowed,
-  notNow,
   refusalWithoutUid,
-  tooManyLongAnswers,
+  tooManySubscriptions,
 } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
 import { Conversation } from "./conversation.ts";
@@ -65,11 +65,15 @@ const LONG_ANSWER_BYTES = 1536;
 /** The parts of the memory for requests that those two can take. The rest is always there for requests. */
 const SUBSCRIBED_PART = 1 / 2;
 const LONG_ANSWERS_PART = 1 / 4;
-/**
- * The long answers of each connection may keep this much outside that part: the longest question, or seventy gets. So
- * others cannot lock a client out by filling the part.
- */
+/** What each connection may keep outside those parts: the longest question or seventy gets, and some ten watches. */
 const OWN_LONG_ANSWER_BYTES = 128 * 1024;
+const OWN_SUBSCRIBED_BYTES = 16 * 1024;
+/**
+ * When the memory for requests is full, every connection still finishes the request that it is reading, and every new
+ * one its first. Beyond this much of the share, long ones are refused. Short ones are bounded by the connections.
+ */
+const OVERDRAWN_PART = 3 / 2;
+const SHORT_REQUEST_BYTES = 4 * 1024;
 
 export interface ClientListenerOptions {
   readonly luids: LuidSource;
@@ -144,8 +148,16 @@ export class ClientListener {
     this.#options = options;
     // When requests arrive faster than the disks can store them, they wait at the clients.
     this.#pending = new ByteRoom(memory.requestBytes, timers);
-    this.#subscribed = new RoomPart(this.#pending, memory.requestBytes * SUBSCRIBED_PART);
-    this.#answering = new RoomPart(this.#pending, memory.requestBytes * LONG_ANSWERS_PART);
+    this.#subscribed = new RoomPart(
+      this.#pending,
+      memory.requestBytes * SUBSCRIBED_PART,
+      OWN_SUBSCRIBED_BYTES,
+    );
+    this.#answering = new RoomPart(
+      this.#pending,
+      memory.requestBytes * LONG_ANSWERS_PART,
+      OWN_LONG_ANSWER_BYTES,
+    );
     const unread = new ByteRoom(memory.answerBytes, timers);
     const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
     const readers = new LongReaders<ClientConnection>({
@@ -165,7 +177,7 @@ export class ClientListener {
       maxIncompleteBytes: memory.clientFrameBytes,
       frameLimitMs: limits.frameTimeoutMs,
       idleLimitMs: limits.idleTimeoutMs,
-      isCrowded: () => unread.isWanted || !this.#answering.hasRoomFor(OWN_LONG_ANSWER_BYTES),
+      isCrowded: () => unread.isWanted || this.#answering.isNearlyFull,
       timers,
       onClosed: (kind, luid, detail) => options.trouble.say(`client ${kind}`, `${luid}: closed, ${detail}`),
     });
@@ -222,42 +234,26 @@ export class ClientListener {
 
   /** A long answer keeps its request until the client has taken the answers before it. */
   #answerLater({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
-    const keptBytes = bytes + LONG_ANSWER_BYTES;
-    const sharedBytes = client.keptBytes + keptBytes <= OWN_LONG_ANSWER_BYTES ? 0 : keptBytes;
-    if (!this.#answering.hasRoomFor(sharedBytes)) {
-      this.refusals.add("busy");
-      return this.#answer(client, transactionId, [tooManyLongAnswers()]);
-    }
-    const release = this.#answering.hold(sharedBytes);
-    client.keptBytes += keptBytes;
-    return this.#answer(client, transactionId, responses, () => {
-      client.keptBytes -= keptBytes;
-      release();
-    });
+    const release = this.#answering.hold(client, bytes + LONG_ANSWER_BYTES);
+    if (release !== undefined) return this.#answer(client, transactionId, responses, release);
+    this.refusals.add("busy");
+    return this.#answer(client, transactionId, [noRoomFor("the reads that wait for slow readers")]);
   }
 
   /** Sends news to the client of a request from now on. */
   tell(asker: ClientAsker, news: NewsStream): void {
-    const { client, transactionId } = asker;
-    const bytes = asker.bytes + SUBSCRIPTION_BYTES + news.sizeBytes;
-    const problem = this.#whyNoMore(client.subscriptionCount, bytes);
-    if (problem !== undefined) {
+    const { client, transactionId, bytes } = asker;
+    const isAtLimit = client.subscriptionCount >= this.#options.limits.subscriptions;
+    const release = isAtLimit
+      ? undefined
+      : this.#subscribed.hold(client, bytes + SUBSCRIPTION_BYTES + news.sizeBytes);
+    if (release === undefined) {
       news.end();
-      return this.answer(asker, [notNow(problem)]);
+      return this.answer(asker, [tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined)]);
     }
     asker.isAnswered = true;
-    client.tell(transactionId, news, () => this.#writeSoon(client), this.#subscribed.hold(bytes));
-    this.#pending.change(-asker.bytes);
-  }
-
-  /** Why a client with so many subscriptions cannot have another one of this size. */
-  #whyNoMore(count: number, bytes: number): string | undefined {
-    if (count >= this.#options.limits.subscriptions) {
-      return `this connection has ${count} subscriptions (limits.subscriptions); end some, or open another connection`;
-    }
-    if (this.#subscribed.hasRoomFor(bytes)) return undefined;
-    return "the subscriptions of all clients take as much memory as this node has for them (limits.memory_bytes); " +
-      "ask another node";
+    client.tell(transactionId, news, () => this.#writeSoon(client), release);
+    this.#pending.change(-bytes);
   }
 
   /** Writes the answers of this turn. */
@@ -354,7 +350,7 @@ export class ClientListener {
     const { access, pairsOfLease } = this.#options;
     if (message.type === "HelloRequest") this.#greet(client, message);
     const refusal = client.refusal ?? this.#doubtOf(client, message) ??
-      access.refusalOf(client.identity, message, pairsOfLease);
+      access.refusalOf(client.identity, message, pairsOfLease) ?? this.#overdraftOf(bytes);
     if (refusal !== undefined) {
       const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
       if (answer.type === "ErrorResponse") this.refusals.add(answer.code);
@@ -368,6 +364,11 @@ export class ClientListener {
     this.#writing.unread.change(asker.answerBytes);
     this.#options.request(asker, message);
     return this.#pending.hasRoom && client.hasRoomForMore;
+  }
+
+  #overdraftOf(bytes: number): ClientResponse | undefined {
+    const isOverdrawn = this.#pending.bytes > this.#options.shares.requestBytes * OVERDRAWN_PART;
+    return isOverdrawn && bytes > SHORT_REQUEST_BYTES ? noRoomFor("the requests that wait") : undefined;
   }
 
   /**

@@ -57,17 +57,24 @@ export function notAllowed({ code, message }: AccessRefusal, stream: ByteStream)
   return refused(code, proved === undefined ? message : `${message}; as for the client, ${proved}`);
 }
 
-export function notNow(message: string): ClientResponse {
-  return refused("notNow", message);
+/** `count` is how many the connection has, if it is at its own limit. Else all connections together have too much. */
+export function tooManySubscriptions(count: number | undefined): ClientResponse {
+  return refused(
+    "notNow",
+    count === undefined
+      ? "the subscriptions of all clients take as much memory as this node has for them (limits.memory_bytes); " +
+        "ask another node"
+      : `this connection has ${count} subscriptions (limits.subscriptions); end some, or open another connection`,
+  );
 }
 
-/** About how long slow readers need to make some room. */
-const LONG_ANSWER_RETRY_MS = 100;
+/** About how long others need to make some room. */
+const ROOM_RETRY_MS = 100;
 
-export function tooManyLongAnswers(): ClientResponse {
-  const message = "the reads that wait for slow readers take as much memory as this node has for them " +
-    `(limits.memory_bytes); retry after ${LONG_ANSWER_RETRY_MS} ms`;
-  return { ...refused("busy", message), retryAfterMs: LONG_ANSWER_RETRY_MS };
+export function noRoomFor(what: string): ClientResponse {
+  const message = `${what} take as much memory as this node has for them ` +
+    `(limits.memory_bytes); retry after ${ROOM_RETRY_MS} ms`;
+  return { ...refused("busy", message), retryAfterMs: ROOM_RETRY_MS };
 }
 
 /** Says what is wrong with the bytes. The error concerns the whole connection, so it names no transaction. */

@@ -227,8 +227,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const nowMs = this.#options.timers.now();
     // A connection that becomes idle after this moment is not due before the shortest of the limits has passed.
     let waitMs = this.#options.frameLimitMs;
+    // Once for all: the first close wakes those who wait, and the other slow readers would seem to be in nobody's way.
+    const isCrowded = this.#options.isCrowded?.() === true;
     for (const connection of [...this.#connections]) {
-      const trouble = this.#troubleOf(connection, nowMs);
+      const trouble = this.#troubleOf(connection, nowMs, isCrowded);
       if (trouble === undefined) continue;
       if (trouble.leftMs < 0) this.#close(connection, trouble.kind, trouble.detail);
       else waitMs = Math.min(waitMs, trouble.leftMs);
@@ -241,10 +243,11 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   #troubleOf(
     connection: Connection,
     nowMs: number,
+    isCrowded: boolean,
   ): { readonly kind: CloseKind; readonly leftMs: number; readonly detail: string } | undefined {
     const { frameLimitMs, idleLimitMs } = this.#options;
     const { incomplete, heardMs, hasSpoken, untakenSinceMs, offeredSinceMs } = connection;
-    if (offeredSinceMs !== undefined && this.#options.isCrowded?.() === true) {
+    if (offeredSinceMs !== undefined && isCrowded) {
       const leftMs = offeredSinceMs + frameLimitMs - nowMs;
       const detail = `took longer than ${
         frameLimitMs / 1000

@@ -6,8 +6,8 @@
  * The results that sessions remember are replicated, so their limit is the same on every node. It is taken off first,
  * and the shares are equal parts of the rest.
  *
- * The memory of the connections themselves is limited by their number: each takes about 20 KiB, and up to 128 KiB for
- * the requests whose long answers wait.
+ * The memory of the connections themselves is limited by their number: each takes about 20 KiB, up to 128 KiB for
+ * the requests whose long answers wait, and 16 KiB for subscriptions.
  *
  * @module
  */
@@ -22,7 +22,7 @@ export interface MemoryShares {
    */
   readonly peerFrameBytes: number;
   readonly clientFrameBytes: number;
-  /** Requests without an answer. When it is full, no more requests are read. */
+  /** Requests without an answer. When it is full, no more requests are read; far beyond it, long ones are refused. */
   readonly requestBytes: number;
   /**
    * Answers that clients have not taken, and room for those of reads that wait. When it is full, each client has one

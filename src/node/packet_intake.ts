@@ -70,7 +70,7 @@ export interface PacketUser {
    */
   handle(packet: Packet): boolean;
   /**
-   * Called after each read, and when a read must wait for the next turn: whether it completed a frame, and how many
+   * Called after each read, and when the rest of a read must wait: whether it completed a frame, and how many
    * bytes of an incomplete frame wait.
    */
   heard(isWhole: boolean, pendingBytes: number): void;
@@ -135,7 +135,7 @@ export class PacketIntake {
 
   readonly #handleRead = (): void => {
     try {
-      if (!this.#handlePackets()) return;
+      if (!this.#handlePackets()) return this.#notePause();
     } catch (error) {
       if (!(error instanceof PackraftError)) throw error;
       return this.#finish(error);
@@ -146,14 +146,17 @@ export class PacketIntake {
     this.readOn();
   };
 
+  /** The frame that the last read left open may be whole now. It must not count as incomplete while the node is slow. */
+  #notePause(): void {
+    if (this.#isWhole && !this.#isClosed) this.#user.heard(true, 0);
+  }
+
   /** Hands over the packets of the last read. Returns whether it came to their end. */
   #handlePackets(): boolean {
     const { budget } = this.#shared;
     while (this.#reader.hasUnread) {
       // Checked for each packet: hundreds of connections that waited for the same room continue in one turn.
       if (!budget.hasRoom && this.#promptLeft <= 0) {
-        // The frame that the last read left open is whole now. Its time limit must not run on while the node is slow.
-        if (this.#isWhole) this.#user.heard(true, 0);
         budget.whenRoom(this.resume, this.#isCaughtUp);
         return false;
       }

@@ -45,6 +45,8 @@ export class Door {
   readonly store = new MachineStore();
   readonly clock = new ManualClock();
   readonly gateway: KvConnectGateway;
+  /** Resolve it to close the connections of all watches. */
+  readonly watchersGone = Promise.withResolvers<void>();
 
   /** @param access who may use it; by default everybody on this machine */
   constructor(readonly access = new AccessPolicy()) {
@@ -90,7 +92,8 @@ export class Door {
       headers: all,
       ...(method === "POST" ? { body } : {}),
     });
-    return this.gateway.answer(request, exchangeWith(peerHost));
+    const endless = path.endsWith("/watch") ? { whenSent: () => this.watchersGone.promise } : {};
+    return this.gateway.answer(request, { ...exchangeWith(peerHost), ...endless });
   }
 }
 

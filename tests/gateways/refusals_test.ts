@@ -219,7 +219,7 @@ Deno.test("writes that wait count with each of their mutations, and leave room f
 
 Deno.test("watches leave room for other calls on their connection, and a proxy may have more", async () => {
   const door = new Door(accessWith({ x: "read" }));
-  const exchange = exchangeWith("127.0.0.1");
+  const exchange = { ...exchangeWith("127.0.0.1"), whenSent: () => door.watchersGone.promise };
   const watch = (more = {}) => {
     const headers = {
       authorization: "Bearer x",

@@ -49,6 +49,15 @@ Deno.test("the first frame comes at once, then one for each change that can be s
   assertEquals(door.store.watchCount, 0);
 });
 
+Deno.test("a watch ends with its connection, though nobody has read or cancelled its body", async () => {
+  const door = new Door();
+  await watching(door);
+  assertEquals(door.store.watchCount, 1);
+  door.watchersGone.resolve();
+  await settled();
+  assertEquals(door.store.watchCount, 0);
+});
+
 Deno.test("a watch keeps its keys, and not the request around them, which may be long", async () => {
   const door = new Door();
   const keptBytes: number[] = [];

@@ -307,3 +307,12 @@ Deno.test("pairs that expire go as fast as writers set new ones, and each end is
   }
   assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
 });
+
+Deno.test("a watch of empty ranges is forgotten when it ends, also after the last other one of its space", () => {
+  const machine = new KeyValueMachine();
+  const empty = { ranges: [{ from: bytes("b"), before: bytes("a") }] };
+  const [first, second, open] = [empty, empty, empty].map((watch) => new Watcher(machine, watch));
+  for (const watcher of [first, second]) watcher?.end();
+  machine.restore([], 5); // it wakes every watcher that it still has
+  assertEquals([first?.calls, second?.calls, open?.calls], [0, 0, 1]);
+});

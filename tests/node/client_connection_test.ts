@@ -253,6 +253,31 @@ testOnLoopback(
   },
 );
 
+testOnLoopback("a client that has taken all, and waits for room that others hold, is not late", async () => {
+  using pair = await SocketPair.open();
+  const unread = new ByteRoom(FLOOD_BYTES, PLATFORM);
+  const client = connectionOn(pair, { unread });
+  const all = countToEnd(pair.far);
+  client.expectAnswer();
+  client.answer("long", flood({ count: 0 }));
+  client.write();
+  unread.change(FLOOD_BYTES);
+  await until(() => unread.isWanted, "it waits for room");
+  assertEquals([client.offeredSinceMs, client.untakenSinceMs], [undefined, undefined]);
+  client.close();
+  await all;
+});
+
+testOnLoopback("the refusal of a stranger is not owed, so it keeps no place", async () => {
+  using pair = await SocketPair.open();
+  const client = connectionOn(pair);
+  client.expectAnswer();
+  assertEquals(client.isOwedAnAnswer(), true);
+  client.identity = undefined;
+  assertEquals(client.isOwedAnAnswer(), false);
+  client.close();
+});
+
 testOnLoopback("ClientConnection has each piece of a long answer watched, under its own name", async () => {
   using pair = await SocketPair.open();
   const seen = new Set<string>();

@@ -449,10 +449,11 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("ClientListener stops reading writes when those that wait fill their share", async () => {
-  await using fixture = new Fixture();
-  const command = new Uint8Array(1024 * 1024);
-  const frame = encodePacket({
+const MIB = 1024 * 1024;
+
+/** A write with a command of one MiB. */
+function longWrite(): Uint8Array {
+  return encodePacket({
     family: "request",
     envelope: { transactionId: "t" },
     message: {
@@ -461,10 +462,43 @@ testOnLoopback("ClientListener stops reading writes when those that wait fill th
       sequence: 1,
       answeredUpTo: 0,
       machine: "",
-      command,
+      command: new Uint8Array(MIB),
     },
   });
-  const fitting = memorySharesOf(undefined, 0).requestBytes / command.length;
+}
+
+testOnLoopback(
+  "ClientListener refuses the long writes of ever new connections when the share is overdrawn",
+  async () => {
+    await using fixture = new Fixture();
+    const frame = longWrite();
+    const fitting = 1.5 * memorySharesOf(undefined, 0).requestBytes / MIB;
+    for (let count = 1; count <= fitting; count++) {
+      await writeAll(await fixture.connect(), frame);
+      await fixture.askedFor(count);
+    }
+    assertEquals(
+      fixture.listener.counts.incompleteBytes,
+      0,
+      "their frames are whole, though they have to wait",
+    );
+    const late = await fixture.connect();
+    await writeAll(late, concat([frame, ping("short")]));
+    await fixture.askedFor(fitting + 1);
+    assertEquals(fixture.asked.at(-1)?.request.type, "PingRequest");
+    for (const { asker } of fixture.asked) fixture.answer(asker, [PONG]);
+    await late.closeWrite();
+    const told = responsesIn(await readToEnd(late)).map(({ message }) =>
+      "code" in message ? message.code : message
+    );
+    assertEquals(told, ["busy", PONG]);
+  },
+);
+
+testOnLoopback("ClientListener stops reading writes when those that wait fill their share", async () => {
+  await using fixture = new Fixture();
+  const frame = longWrite();
+  const fitting = memorySharesOf(undefined, 0).requestBytes / MIB;
   const written = writeAll(await fixture.connect(), concat(Array(fitting + 8).fill(frame)));
   await fixture.askedFor(fitting);
   await pause(100);

@@ -1,3 +1,4 @@
+import { OWN_PROCESS } from "../../src/access/mod.ts";
 import { ClientConnection, type SharedWriting } from "../../src/node/client_connection.ts";
 import { PLATFORM } from "./loopback.ts";
 import { SocketStream } from "../../src/platform/deno/socket_stream.ts";
@@ -6,6 +7,7 @@ import { SocketStream } from "../../src/platform/deno/socket_stream.ts";
 export function clientOn(connection: Deno.TcpConn, shared: SharedWriting): ClientConnection {
   const stream = new SocketStream(connection);
   const client = new ClientConnection("client-connection-1", stream, PLATFORM, shared);
+  client.identity = OWN_PROCESS;
   stream.begin({
     came: () => {},
     taken: (bytesLeft) => client.taken(bytesLeft),

@@ -161,6 +161,21 @@ testOnLoopback(
 );
 
 testOnLoopback(
+  "ConnectionTable closes all slow takers in one sweep, though the first close wakes those who wait",
+  async () => {
+    using fixture = new Fixture();
+    for (const slow of [await fixture.addOwed("one"), await fixture.addOwed("two")]) {
+      slow.offered();
+      slow.onClose = () => fixture.isCrowded = false;
+    }
+    fixture.nowMs = 5_001;
+    fixture.isCrowded = true;
+    fixture.table.sweep();
+    assertEquals(fixture.closed, ["one stalled", "two stalled"]);
+  },
+);
+
+testOnLoopback(
   "ConnectionTable.add() closes the quietest when there are too many, never one that is owed an answer",
   async () => {
     using fixture = new Fixture(3);

@@ -166,7 +166,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         return new Response(answer, { headers: MESSAGE_HEADERS });
       }
       case "watch": {
-        const stream = await watches.open(space, body, line, isFromProxy(request.headers));
+        const stream = await watches.open(space, body, exchange, isFromProxy(request.headers));
         return new Response(stream, { headers: WATCH_HEADERS });
       }
     }

@@ -7,7 +7,7 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import { type ClientLine, Refusal } from "../http/mod.ts";
+import { type ClientLine, type Exchange, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
@@ -56,7 +56,7 @@ export class Watches {
   async open(
     space: string,
     request: Uint8Array,
-    line: ClientLine,
+    { line, whenSent }: Pick<Exchange, "line" | "whenSent">,
     isFromProxy: boolean,
   ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
     // Copies: a view would keep the whole request, which may be padded to 2 MB, for as long as the watch lasts.
@@ -92,6 +92,8 @@ export class Watches {
       body.end();
       throw wasEnded ? new NotDoneError("this node cannot begin a watch at the moment") : error;
     }
+    // Deno neither reads nor cancels the body if the connection has gone by now.
+    void whenSent().then(() => body.cancel());
     return body.stream;
   }
 
@@ -169,12 +171,15 @@ class WatchBody {
         else if (piece === undefined) controller.close();
         else controller.enqueue(piece);
       },
-      cancel: () => {
-        this.#isCancelled = true;
-        this.#leaving?.settle();
-        this.end();
-      },
+      cancel: () => this.cancel(),
     }, { highWaterMark: 0 });
+  }
+
+  /** Nobody reads it any more. */
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#leaving?.settle();
+    this.end();
   }
 
   /**
