@@ -8,7 +8,7 @@ import type { ByteStream, Platform, Port, StreamUser } from "../../src/node/plat
 import { AcceptingPort } from "../../src/platform/deno/accepting_port.ts";
 import { DenoPlatform } from "../../src/platform/deno/deno_platform.ts";
 import type { TlsIdentity } from "../../src/platform/deno/tls.ts";
-import { openForTls } from "../../src/platform/deno/tls_port.ts";
+import { TlsPort } from "../../src/platform/deno/tls_port.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
 import { LocalClock } from "../../src/platform/virtual/local_clock.ts";
@@ -50,13 +50,11 @@ function denoGround(identity?: TlsIdentity): Ground {
     directory,
     run: (_platform, step) => step(),
     hold: (forMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs),
-    open: async () => {
+    open: () => {
       const listener = Deno.listen({ hostname: HOST, port: 0 });
       const number = listener.addr.port;
-      const port = identity === undefined
-        ? new AcceptingPort([listener])
-        : await openForTls([listener], identity);
-      return { port, number };
+      const port = identity === undefined ? new AcceptingPort([listener]) : new TlsPort([listener], identity);
+      return Promise.resolve({ port, number });
     },
     until: async (what, isSo) => {
       for (let turn = 0; !isSo(); turn++) {

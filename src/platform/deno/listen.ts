@@ -67,7 +67,7 @@ export interface OpenPorts extends Ports {
 }
 
 /** Makes a port of what is open at all its addresses. */
-export type MakePort = (listeners: readonly Deno.TcpListener[]) => CountingPort | Promise<CountingPort>;
+export type MakePort = (listeners: readonly Deno.TcpListener[]) => CountingPort;
 
 const withoutTls: MakePort = (listeners) => new AcceptingPort(listeners);
 

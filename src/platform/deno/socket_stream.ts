@@ -84,12 +84,13 @@ export function closeQuietly(resource: { close(): void }): void {
 
 /**
  * Whether the other side, a sweep or the network ended the connection, and not a bug here. Errors of the system carry
- * their name as `code`. A list of names would lack one some day (EHOSTUNREACH comes when a router says so), and that
- * one would end the process.
+ * their name as `code`, or only their number in the message, as EHOSTDOWN does. A list of names would lack one some day
+ * (EHOSTUNREACH comes when a router says so), and that one would end the process.
  */
 export function isSocketError(error: unknown): boolean {
   return error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted ||
     error instanceof Deno.errors.UnexpectedEof ||
+    (error instanceof Error && /\(os error \d+\)/.test(error.message)) ||
     (error instanceof Error && "code" in error && typeof error.code === "string" &&
       /^E[A-Z0-9]+$/.test(error.code));
 }

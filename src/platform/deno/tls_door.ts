@@ -9,7 +9,7 @@ import { type CredentialPaths, CredentialsError, readCredentials } from "./crede
 import type { MakePort } from "./listen.ts";
 import { followFiles } from "./private_files.ts";
 import { TlsIdentity } from "./tls.ts";
-import { openForTls } from "./tls_port.ts";
+import { TlsPort } from "./tls_port.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1_000;
 /** From so long before the end of the certificate on, the log says once a day that it has to be renewed. */
@@ -67,7 +67,7 @@ export class TlsDoor implements NodeCertificate {
     return () => this.#listeners.delete(changed);
   }
 
-  readonly makePort: MakePort = (listeners) => openForTls(listeners, this.#identity);
+  readonly makePort: MakePort = (listeners) => new TlsPort(listeners, this.#identity);
 
   readonly open: Open = async (...place) => {
     try {

@@ -9,13 +9,13 @@ import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { AcceptFailure, ByteStream, Proof } from "../../node/platform.ts";
+import { acceptAll } from "./accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "./listen.ts";
+import { socketMaker } from "./net_socket.ts";
 import { NetStream } from "./net_stream.ts";
+import { closeQuietly } from "./socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
-
-/** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
-const { createServer } = await import("node:net");
 
 const HANDSHAKE_BYTE = 0x16;
 /** How long the other side may take for its first byte, and then for the handshake. */
@@ -28,73 +28,48 @@ interface Arriving {
   readonly cancelLimit: () => void;
 }
 
-/** Takes over ports that Deno has opened: its own listeners cannot ask for certificates. */
-export async function openForTls(
-  listeners: readonly Deno.TcpListener[],
-  identity: TlsIdentity,
-): Promise<TlsPort> {
-  const servers: Server[] = [];
-  for (const listener of listeners) {
-    const { hostname, port } = listener.addr;
-    listener.close();
-    servers.push(await listen(hostname, port));
-  }
-  return new TlsPort(servers, identity);
-}
-
-function listen(host: string, port: number): Promise<Server> {
-  return new Promise((resolve, reject) => {
-    const server = createServer({ noDelay: true, allowHalfOpen: true });
-    server.once("error", reject);
-    server.listen({ host, port }, () => {
-      server.off("error", reject);
-      resolve(server);
-    });
-  });
-}
-
 export class TlsPort implements CountingPort {
   readonly traffic: Traffic = { receivedBytes: 0, sentBytes: 0 };
-  readonly #servers: readonly Server[];
+  readonly #listeners: readonly Deno.TcpListener[];
+  readonly #socketOf = socketMaker();
   readonly #identity: TlsIdentity;
   /** Makes the handshakes, with the credentials `#madeOf`. It listens nowhere itself. */
   #handshakes: Server | undefined;
   #madeOf: Credentials | undefined;
   /** The connections whose handshake is not over, by the address of the other side. */
   readonly #arriving = new Map<string, Arriving>();
-  /** The connections that came before the port had a user. */
-  readonly #early: Socket[] = [];
+  #ended: Promise<unknown> = Promise.resolve();
   #serve: ((stream: ByteStream) => void) | undefined;
   #failed: (failure: AcceptFailure) => void = () => {};
 
-  constructor(servers: readonly Server[], identity: TlsIdentity) {
-    this.#servers = servers;
+  constructor(listeners: readonly Deno.TcpListener[], identity: TlsIdentity) {
+    this.#listeners = listeners;
     this.#identity = identity;
-    for (const server of servers) {
-      server.on("connection", (socket) => {
-        if (this.#serve === undefined) this.#early.push(socket);
-        else this.#greet(socket);
-      });
-      server.on("error", ({ message }) => this.#failed({ message, isShortage: true }));
-    }
   }
 
   begin(serve: (stream: ByteStream) => void, failed: (failure: AcceptFailure) => void): void {
     this.#serve = serve;
     this.#failed = failed;
-    for (const socket of this.#early.splice(0)) this.#greet(socket);
+    const greet = (connection: Deno.TcpConn) => this.#greet(this.#socketOf(connection));
+    const onFailure = (failure: AcceptFailure) => {
+      // The node can close only the connections that it has got. A flood of silent ones is all still here.
+      if (failure.isShortage) this.#dropOldest(this.#arriving.size >>> 1);
+      failed(failure);
+    };
+    this.#ended = Promise.all(this.#listeners.map((listener) => acceptAll(listener, greet, onFailure)));
   }
 
   close(freed: () => void = () => {}): void {
-    // The callback of a server waits for its connections; the port is free before that.
-    for (const server of this.#servers) server.close();
-    for (const socket of this.#early.splice(0)) socket.destroy();
-    for (const name of [...this.#arriving.keys()]) this.#drop(name);
-    setTimeout(freed, 0);
+    for (const listener of this.#listeners) closeQuietly(listener);
+    const dropAll = () => this.#dropOldest(0);
+    dropAll();
+    void this.#ended.then(dropAll).then(freed); // one may have been accepted just before
   }
 
   /** Waits for the first byte. */
   #greet(socket: Socket): void {
+    // It was reset before it was accepted. All such would have one name, and overwrite each other's time limits.
+    if (socket.remoteAddress === undefined) return void socket.destroy();
     const name = nameOf(socket);
     const limit = setTimeout(() => this.#drop(name), HANDSHAKE_LIMIT_MS);
     this.#arriving.set(name, { socket, cancelLimit: () => clearTimeout(limit) });
@@ -107,8 +82,12 @@ export class TlsPort implements CountingPort {
       if (first[0] === HANDSHAKE_BYTE) this.#currentHandshakes().emit("connection", socket);
       else this.#hand(socket, undefined);
     });
+    this.#dropOldest(MAX_HANDSHAKES);
+  }
+
+  #dropOldest(keptCount: number): void {
     for (const oldest of this.#arriving.keys()) {
-      if (this.#arriving.size <= MAX_HANDSHAKES) break;
+      if (this.#arriving.size <= keptCount) break;
       this.#drop(oldest);
     }
   }

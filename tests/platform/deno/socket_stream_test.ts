@@ -15,7 +15,8 @@ testOnLoopback(
       await pause(1);
     }
     const unreachable = Object.assign(new Error("No route to host (os error 113)"), { code: "EHOSTUNREACH" });
-    for (const error of [await reading, closed, reset, unreachable]) {
+    const withoutCode = new Error("Host is down (os error 112)");
+    for (const error of [await reading, closed, reset, unreachable, withoutCode]) {
       assertEquals(isSocketError(error), true, String(error));
     }
     for (

@@ -7,12 +7,13 @@ import { LuidSource } from "../../../src/node/luids.ts";
 import { memorySharesOf } from "../../../src/node/memory_shares.ts";
 import { PeerLink } from "../../../src/node/peer_link.ts";
 import { PeerListener } from "../../../src/node/peer_listener.ts";
+import type { AcceptFailure, ByteStream } from "../../../src/node/platform.ts";
 import { peerProblemOf, type Trust } from "../../../src/node/proofs.ts";
 import { TroubleLog } from "../../../src/node/trouble_log.ts";
 import { AcceptingPort } from "../../../src/platform/deno/accepting_port.ts";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
-import { openForTls } from "../../../src/platform/deno/tls_port.ts";
+import { TlsPort } from "../../../src/platform/deno/tls_port.ts";
 import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
 import {
   certified,
@@ -64,12 +65,10 @@ class Meeting implements AsyncDisposable {
     });
   }
 
-  async listen(identity: TlsIdentity | undefined): Promise<void> {
+  listen(identity: TlsIdentity | undefined): void {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     this.#port = listener.addr.port;
-    const port = identity === undefined
-      ? new AcceptingPort([listener])
-      : await openForTls([listener], identity);
+    const port = identity === undefined ? new AcceptingPort([listener]) : new TlsPort([listener], identity);
     this.#listener.listenAt(port);
   }
 
@@ -107,7 +106,7 @@ testOnLoopback(
   "over TLS a node takes the messages of another node of its cluster, and its own only",
   async () => {
     await using meeting = new Meeting();
-    await meeting.listen(await identityOf(nodeNamed(1)));
+    meeting.listen(await identityOf(nodeNamed(1)));
     const second = await identityOf(nodeNamed(2));
     assertEquals(await meeting.send(second), { there: "", here: "" });
     assertEquals(meeting.received, [2]);
@@ -144,7 +143,7 @@ const STRANGERS: readonly (readonly [string, CertifiedName, Wish, RegExp])[] = [
 for (const [what, name, wish, reason] of STRANGERS) {
   testOnLoopback(`over TLS ${what} is refused, and both sides are told why`, async () => {
     await using meeting = new Meeting();
-    await meeting.listen(await identityOf(nodeNamed(1)));
+    meeting.listen(await identityOf(nodeNamed(1)));
     const { there, here } = await meeting.send(await identityOf(name, wish));
     assertMatch(there, reason);
     assertMatch(here, reason);
@@ -153,7 +152,7 @@ for (const [what, name, wish, reason] of STRANGERS) {
 
   testOnLoopback(`over TLS nothing is sent to who shows ${what}`, async () => {
     await using meeting = new Meeting();
-    await meeting.listen(await identityOf(name.node === undefined ? name : { ...name, node: 1 }, wish));
+    meeting.listen(await identityOf(name.node === undefined ? name : { ...name, node: 1 }, wish));
     meeting.said.push("(the other side need not know)");
     const { here } = await meeting.send(await identityOf(nodeNamed(2)));
     assertMatch(
@@ -170,7 +169,7 @@ testOnLoopback(
   "a certificate of the trusted authority that is for servers only is not blamed on the authority",
   async () => {
     await using meeting = new Meeting();
-    await meeting.listen(await identityOf(nodeNamed(1)));
+    meeting.listen(await identityOf(nodeNamed(1)));
     const { there, here } = await meeting.send(new TlsIdentity(credentials(await serverOnly(nodeNamed(2)))));
     assertMatch(there, /from a trusted authority, but .* for both servers and clients/);
     assertMatch(here, /from a trusted authority, but .* for both servers and clients/);
@@ -180,7 +179,7 @@ testOnLoopback(
 
 testOnLoopback("over TLS nothing is sent to another node than the one that is meant", async () => {
   await using meeting = new Meeting();
-  await meeting.listen(await identityOf(nodeNamed(3)));
+  meeting.listen(await identityOf(nodeNamed(3)));
   meeting.said.push("(the other side need not know)");
   const { here } = await meeting.send(await identityOf(nodeNamed(2)));
   assertMatch(here, /refused: its certificate is that of node 3, and node 1 is expected/);
@@ -188,7 +187,7 @@ testOnLoopback("over TLS nothing is sent to another node than the one that is me
 
 testOnLoopback("a node with TLS refuses who comes without, and both sides are told why", async () => {
   await using meeting = new Meeting();
-  await meeting.listen(await identityOf(nodeNamed(1)));
+  meeting.listen(await identityOf(nodeNamed(1)));
   const { there, here } = await meeting.send(undefined);
   assertMatch(there, /refused 127.0.0.1: it does not use TLS, which this cluster demands/);
   assertMatch(here, /node 1 refuses this connection: it does not use TLS/);
@@ -196,7 +195,7 @@ testOnLoopback("a node with TLS refuses who comes without, and both sides are to
 
 testOnLoopback("while a cluster changes over to TLS, a node takes messages with it and without", async () => {
   await using meeting = new Meeting(BOTH);
-  await meeting.listen(await identityOf(nodeNamed(1)));
+  meeting.listen(await identityOf(nodeNamed(1)));
   assertEquals((await meeting.send(undefined)).there, "");
   assertEquals((await meeting.send(await identityOf(nodeNamed(3)), 3)).there, "");
   assertEquals(meeting.received, [2, 3]);
@@ -205,7 +204,7 @@ testOnLoopback("while a cluster changes over to TLS, a node takes messages with 
 
 testOnLoopback("a node without TLS refuses who comes with it, and both sides are told why", async () => {
   await using meeting = new Meeting(NO_TLS);
-  await meeting.listen(undefined);
+  meeting.listen(undefined);
   const { there, here } = await meeting.send(await identityOf(nodeNamed(2)));
   assertMatch(there, /not packraft \(got .*TLS/);
   assertMatch(here, /TLS handshake; does it use TLS/);
@@ -214,7 +213,7 @@ testOnLoopback("a node without TLS refuses who comes with it, and both sides are
 testOnLoopback("a certificate can be replaced, and an authority too, while others trust both", async () => {
   await using meeting = new Meeting();
   const identity = await identityOf(nodeNamed(1));
-  await meeting.listen(identity);
+  meeting.listen(identity);
   const second = await identityOf(nodeNamed(2));
   const renewed = await certified(nodeNamed(1), { authority: FOREIGN });
   identity.renew(credentials(renewed));
@@ -233,7 +232,7 @@ testOnLoopback(
     const identity = new TlsIdentity(credentials(own, both));
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const address = listener.addr;
-    const port = await openForTls([listener], identity);
+    const port = new TlsPort([listener], identity);
     const open = new Set<number | undefined>();
     port.begin((stream) => {
       const node = stream.proof?.name?.node;
@@ -266,6 +265,44 @@ testOnLoopback(
   },
 );
 
+testOnLoopback(
+  "a port with TLS tells of a failed accept, goes on, and leaves no descriptor of a connection",
+  async () => {
+    const listener = Deno.listen({ hostname: HOST, port: 0 });
+    const accept = listener.accept.bind(listener);
+    const accepted: Deno.TcpConn[] = [];
+    const failures: AcceptFailure[] = [];
+    listener.accept = async () => {
+      if (failures.length === 0) throw Object.assign(new Error("Too many open files"), { code: "EMFILE" });
+      const connection = await accept();
+      accepted.push(connection);
+      return connection;
+    };
+    const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
+    const streams: ByteStream[] = [];
+    port.begin((stream) => streams.push(stream), (failure) => failures.push(failure));
+    const other = await identityOf(nodeNamed(2));
+    const far = await other.connect(HOST, listener.addr.port, new AbortController().signal, {
+      ...port.traffic,
+    });
+    await until(() => streams.length === 1, "the handshake is over");
+    assertEquals(failures, [{ message: "Too many open files", isShortage: true }]);
+    const isClosed = (connection: Deno.TcpConn) => {
+      try {
+        connection.setNoDelay(true);
+        return false;
+      } catch (error) {
+        return error instanceof Deno.errors.BadResource;
+      }
+    };
+    assertEquals(accepted.map(isClosed), [false]);
+    streams[0]?.close();
+    await until(() => accepted.every(isClosed), "Deno's own descriptor is closed too");
+    far.close();
+    await told((done) => port.close(done));
+  },
+);
+
 const nodeProblem = processProblem ??
   await run("node", ["--version"]).then(() => undefined, () => "there is no node here");
 
@@ -285,7 +322,7 @@ testOnProcesses(
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const env = { PORT: `${listener.addr.port}` };
-    const port = await openForTls([listener], await identityOf(nodeNamed(1)));
+    const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
     const names: (CertifiedName | undefined)[] = [];
     port.begin((stream) => {
       names.push(stream.proof?.name);

@@ -1,0 +1,59 @@
+/**
+ * Makes a socket of `node:net` out of a connection that Deno has accepted. Only such a socket can ask for the
+ * certificate of a client.
+ *
+ * A server of `node:net` would accept them itself. But in Deno 2.9 it accepts nothing any more after one failure, such
+ * as a lack of descriptors, and tells nobody: the node would be deaf until its restart. The handover is a part of Deno
+ * that it does not document, and the tests of TLS notice if it changes. Its price is a second descriptor for each connection.
+ *
+ * @module
+ */
+import type { Socket, SocketConstructorOpts } from "node:net";
+import process from "node:process";
+import { ListenError } from "./listen.ts";
+import { closeQuietly } from "./socket_stream.ts";
+
+/** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
+const net = await import("node:net");
+
+interface TcpBinding {
+  readonly constants: { readonly SOCKET: number };
+  readonly TCP: new (kind: number) => {
+    /** Copies the descriptor of the connection. Returns 0, or -1 if the system has none left. */
+    openFromRid(rid: number): number;
+    close(): void;
+  };
+}
+
+/**
+ * Returns the function that hands a connection over. That closes the connection and throws if it cannot.
+ *
+ * @throws {ListenError} if this Deno cannot do it
+ */
+export function socketMaker(): (connection: Deno.TcpConn) => Socket {
+  const binding: TcpBinding | undefined = Reflect.get(process, "binding")?.("tcp_wrap");
+  if (typeof binding?.TCP?.prototype?.openFromRid !== "function") {
+    throw new ListenError(
+      `Deno ${Deno.version.deno} cannot accept connections with TLS as drafty does: use the one that README.md names`,
+    );
+  }
+  return (connection) => {
+    const handle = new binding.TCP(binding.constants.SOCKET);
+    if (handle.openFromRid(ridOf(connection)) !== 0) {
+      handle.close();
+      closeQuietly(connection);
+      throw Object.assign(new Error("no second descriptor for a connection with TLS"), { code: "EMFILE" });
+    }
+    const socket = new net.Socket({ handle, allowHalfOpen: true } as SocketConstructorOpts);
+    // Not before: to close the original ends the sending side of the copy too.
+    socket.once("close", () => closeQuietly(connection));
+    return socket.setNoDelay(true);
+  };
+}
+
+function ridOf(connection: Deno.TcpConn): number {
+  const key = Object.getOwnPropertySymbols(connection).find(({ description }) =>
+    description === "Deno.internal.rid"
+  );
+  return key === undefined ? -1 : Reflect.get(connection, key);
+}
