@@ -50,13 +50,35 @@ export interface ServingOptions extends NodeOptions {
  * corruption, for a port that is in use, for an outdated Deno, and for a cluster that refuses the client of `join`
  */
 export function startNode(options: ServingOptions): Promise<RunningNode> {
-  return startNodeWith(() => Promise.resolve(openDoor), options);
+  return startNodeWith(() => Promise.resolve(openDoor), {
+    ...options,
+    dataDirectory: anchored(options?.dataDirectory),
+  });
+}
+
+/** The program may change its directory later. With a relative path, the next file of the log would go there. */
+function anchored(path: string): string {
+  if (typeof path !== "string" || path === "" || path.startsWith("/")) return path;
+  try {
+    return `${Deno.cwd()}/${path}`;
+  } catch {
+    return path; // the current directory is gone, and the start will say so
+  }
 }
 
 /** The same, with another way to open the HTTP port. */
 export async function startNodeWith(prepare: PrepareDoor, options: ServingOptions): Promise<RunningNode> {
   requireDenoVersion();
-  requireOptions("startNode", options, ["config", "node", "dataDirectory", "levels", "join", "log"]);
+  requireOptions("startNode", options, [
+    "config",
+    "node",
+    "dataDirectory",
+    "address",
+    "machine",
+    "levels",
+    "join",
+    "log",
+  ]);
   try {
     return await startWithAccess(prepare, options, harmlessLog(options.log ?? lineLog()));
   } catch (error) {

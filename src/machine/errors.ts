@@ -7,6 +7,8 @@ import { DraftyError } from "../../packraft/drafty_error.ts";
 
 export type MachineErrorCode = "brokenMachine" | "otherLevels" | "outdatedProgram";
 
+const MEND_IT = "Nothing is lost: mend it, and start the node again";
+
 /**
  * A state machine has broken its contract. Then the node answers nothing, and ends. The entry is in the log: the node
  * applies it again when it starts with a mended machine.
@@ -19,12 +21,9 @@ export class MachineError extends DraftyError {
   readonly machine: string;
 
   /** @param cause what the machine has thrown, if anything */
-  constructor(machine: string, problem: string, cause?: unknown) {
+  constructor(machine: string, problem: string, cause?: unknown, advice = MEND_IT) {
     const thrown = cause === undefined ? "" : `: ${messageOf(cause)}`;
-    super(
-      `the state machine "${machine}" ${problem}${thrown}. Nothing is lost: mend it, and start the node again`,
-      { cause },
-    );
+    super(`the state machine "${machine}" ${problem}${thrown}. ${advice}`, { cause });
     this.machine = machine;
   }
 }

@@ -51,6 +51,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   #historyDigest = 0;
   #time = NO_TIME;
   #configuration: Configuration | undefined;
+  #hasOtherDigest = false;
 
   constructor(machine: Machine, sessions: Sessions = new Sessions(), ownRequests?: OwnRequests) {
     this.machine = machine;
@@ -79,6 +80,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** The index of the last entry applied. */
   get lastApplied(): number {
     return this.#lastApplied;
+  }
+
+  /** Whether its snapshot has another digest than it had when it was restored: `capture` may have dropped something. */
+  get hasOtherDigest(): boolean {
+    return this.#hasOtherDigest;
   }
 
   /** What leaders have logged of time, up to the last entry applied. */
@@ -377,10 +383,12 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    * later version may have other pages for the same state, or a mended digest.
    */
   protected requireRestored(digest: number, checksum: number): void {
-    if (this.digest === digest || checksumOf(this.#machinePages()) === checksum) return;
-    throw this.#broken(
-      `has restored another state than it captured after entry ${this.#lastApplied}: both its digest and its pages differ`,
-    );
+    this.#hasOtherDigest = this.digest !== digest;
+    if (!this.#hasOtherDigest || checksumOf(this.#machinePages()) === checksum) return;
+    const problem = `has restored another state than it captured after entry ${this.#lastApplied}: ` +
+      "both its digest and its pages differ";
+    const advice = "The snapshot is as it was: mend restore(), or start the build that wrote it";
+    throw new MachineError(this.machine.name, problem, undefined, advice);
   }
 
   /** Returns the digest that the state had. */
@@ -422,6 +430,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#historyDigest = 0;
     this.#time = NO_TIME;
     this.#configuration = undefined;
+    this.#hasOtherDigest = false;
   }
 
   #broken(problem: string, cause?: unknown): MachineError {

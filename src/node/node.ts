@@ -44,7 +44,7 @@ import { PeerLinks, sentenceOfLoss } from "./peer_links.ts";
 import { PeerListener } from "./peer_listener.ts";
 import type { Platform, Ports } from "./platform.ts";
 import { peerProblemOf } from "./proofs.ts";
-import { recoverySentences } from "./recovery_sentences.ts";
+import { OTHER_DIGEST, recoverySentences } from "./recovery_sentences.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
 import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./replica_options.ts";
 import { TurnClock } from "./turn_clock.ts";
@@ -129,6 +129,7 @@ export class Node {
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
       for (const text of recoverySentences(this.#directory)) this.#log(`${this.#loop.turn} ${text}`);
+      if (store.hasOtherDigest) this.#log(`${this.#loop.turn} ${OTHER_DIGEST}`, { level: "warn" });
       this.#replica = this.#makeReplica(store);
       this.#addresses = parts.addresses ??
         { listensAt: this.#replica.addressOf(options.node) ?? notAMember(options) };

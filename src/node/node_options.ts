@@ -115,7 +115,7 @@ export interface RunningNode {
   connect(): LocalConnection | undefined;
   /**
    * Stops the node cleanly: it answers what it can, seals the log and releases the directory. Resolves when all that is
-   * done.
+   * done. Deno keeps the socket of an HTTP client that is stuck in a request or an answer, until that client hangs up.
    */
   stop(): Promise<void>;
   /** Resolves when the node has stopped, for whatever reason. */

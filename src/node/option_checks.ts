@@ -18,6 +18,14 @@ const OPTIONS = {
     wanted: "what parseClusterConfig returns",
   },
   node: { isRight: (id) => typeof id === "number", wanted: "its id, as a number" },
+  address: {
+    isRight: (address) => address === undefined || typeof Object(address).host === "string",
+    wanted: "an object with host, peerPort and clientPort",
+  },
+  machine: {
+    isRight: (machine) => machine === undefined || (typeof machine === "object" && machine !== null),
+    wanted: "a StateMachine, made with new",
+  },
   join: {
     isRight: (client) => client === undefined || "members" in Object(client),
     wanted: "a DraftyClient",

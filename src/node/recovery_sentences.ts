@@ -7,6 +7,10 @@ import { lastIndexAfter } from "../raft/mod.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import { describeDamage } from "../storage/errors.ts";
 
+export const OTHER_DIGEST =
+  "has restored its snapshot, and its state machine has another digest than it had then: " +
+  "unless this build computes the digest in a new way, capture() has left out a part of the state";
+
 export function recoverySentences({ recovered, report }: DataDirectory): string[] {
   const { hardState, base, entries, snapshot, recall } = recovered;
   const { cutBytes, tear, damage, copied } = report;

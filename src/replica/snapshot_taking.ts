@@ -69,11 +69,12 @@ export class SnapshotTaking {
 
   /** Begins one of the state as it is now, right after `position`. Returns why it cannot, if so. */
   begin(position: LogPosition, nowMs: number): string | undefined {
+    const pages = this.#store.snapshotPages(); // before the file: if the machine throws, nobody would close that
     try {
-      const writer = this.#storage.beginSnapshot(position);
-      this.#job = { writer, pages: this.#store.snapshotPages() };
+      this.#job = { writer: this.#storage.beginSnapshot(position), pages };
       return undefined;
     } catch (error) {
+      pages.return?.(undefined);
       return this.#giveUp(error, nowMs);
     }
   }

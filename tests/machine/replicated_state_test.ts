@@ -328,8 +328,13 @@ Deno.test("a later version of a machine may have other pages, or another digest"
     }
   }
   for (const machine of [new OtherPages(), new OtherDigest()]) {
-    new ReplicatedState(machine).restore(stateAfter("a", "b").snapshotPages());
-    assertEquals([machine.last, machine.runs], ["b", 2]);
+    const state = new ReplicatedState(machine);
+    state.restore(stateAfter("a", "b").snapshotPages());
+    assertEquals([machine.last, machine.runs, state.hasOtherDigest], [
+      "b",
+      2,
+      machine instanceof OtherDigest,
+    ]);
   }
 });
 

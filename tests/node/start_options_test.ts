@@ -1,4 +1,5 @@
 /** What a program may give `startNode` by mistake: options of the wrong type, and a log that fails. */
+import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, fail } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
@@ -6,6 +7,7 @@ import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { StorageError } from "../../src/storage/errors.ts";
 import { Counter } from "../../examples/counter/counter.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
 import { HOST, testOnLoopback } from "./loopback.ts";
 
 /** Options that are right, for a node alone. */
@@ -30,6 +32,8 @@ const WRONG = {
   node: "1",
   log: console,
   levels: "v2",
+  address: "localhost:8001:9001",
+  machine: null,
 };
 
 testOnLoopback("an option of the wrong type is named", async () => {
@@ -38,12 +42,57 @@ testOnLoopback("an option of the wrong type is named", async () => {
     const error = await assertRejects(() => startNode({ ...options, [field]: value }), ConfigError, field);
     assertEquals(error.field, field);
   }
+  await assertRejects(() => startNode(undefined as never), ConfigError, "config is nothing");
+});
+
+testOnProcesses("a node keeps its relative directory when the program goes to another one", async () => {
+  using options = rightOptions();
+  const home = options.dataDirectory.replace(/\/1$/, "");
+  Deno.mkdirSync(`${home}/elsewhere`);
+  // In a process of its own: the tests of other files share the directory of this one.
+  const program = `
+    import { DraftyClient, startNode } from "${import.meta.resolve("../../mod.ts")}";
+    const node = await startNode({ config: ${
+    JSON.stringify(options.config)
+  }, node: 1, dataDirectory: "1", log() {} });
+    Deno.chdir("elsewhere");
+    const client = new DraftyClient({ servers: [{ host: "${HOST}", port: node.address.clientPort }], timeoutMs: 20000 });
+    await client.put("colour", "green");
+    await client.snapshot();
+    client.close();
+    await node.stop();`;
+  const args = ["eval", "--config", fileURLToPath(import.meta.resolve("../../deno.json")), program];
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: home }).output();
+  assertEquals(success, true, new TextDecoder().decode(stderr));
+  assertEquals(
+    [...Deno.readDirSync(options.dataDirectory)].some(({ name }) => name.startsWith("snapshot-")),
+    true,
+  );
 });
 
 testOnLoopback("a directory that cannot be has a code, also before the node knows its address", async () => {
   using options = rightOptions();
   const dataDirectory = options.dataDirectory + "x".repeat(300);
   await assertRejects(() => startNode({ ...options, node: 2, dataDirectory }), StorageError);
+});
+
+testOnLoopback("a start warns if the machine has another digest than its snapshot", async () => {
+  using options = rightOptions();
+  const first = await startNode(options);
+  using client = new DraftyClient({
+    servers: [{ host: HOST, port: first.address.clientPort }],
+    timeoutMs: 20_000,
+  });
+  await client.submit("2");
+  await client.snapshot();
+  await first.stop();
+  const warningsWith = async (machine: Counter) => {
+    const lines: string[] = [];
+    await (await startNode({ ...options, machine, log: (line) => lines.push(line) })).stop();
+    return lines.filter((line) => line.includes("another digest")).length;
+  };
+  assertEquals(await warningsWith(new Counter()), 0);
+  assertEquals(await warningsWith(Object.defineProperty(new Counter(), "digest", { value: 7 })), 1);
 });
 
 const FAILING_LOGS = { throws: () => fail("closed"), rejects: () => Promise.reject(new Error("closed")) };
