@@ -5,7 +5,6 @@
  * @module
  */
 import { crc32 } from "../../packraft/mod.ts";
-import type { WriteResult } from "./sessions.ts";
 
 /** The digest of a command, or of any other bytes. Never 0, which stands for a digest that has not been computed. */
 export function digestOf(bytes: Uint8Array): number {
@@ -34,20 +33,4 @@ function mixStep(hash: number, word: number): number {
 /** The digest of a history that goes on with an entry of which nothing but its bytes is known. */
 export function digestOfData(history: number, index: number, data: Uint8Array): number {
   return scrambled(mixed(mixed(history, index), crc32(data)));
-}
-
-/** Different for different results of one entry, and hardly ever equal for two. */
-export function digestWithResult(history: number, result: WriteResult): number {
-  switch (result.kind) {
-    case "done": {
-      const digest = mixed(history, result.index * 4);
-      return result.result.length === 0 ? digest : mixed(digest, crc32(result.result) + 1);
-    }
-    case "stale":
-      return mixed(history, 3);
-    case "taken":
-      return mixed(history, 11);
-    case "invalid":
-      return mixed(history, 7);
-  }
 }

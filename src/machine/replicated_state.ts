@@ -22,13 +22,13 @@ import {
   timeStampIn,
 } from "../../packraft/mod.ts";
 import { dueOf, restoreAtOnce } from "./checked_calls.ts";
-import { digestOfData, digestWithResult, mixed, scrambled } from "./digests.ts";
+import { digestOfData, mixed, scrambled } from "./digests.ts";
 import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { estimateOf } from "./estimates.ts";
 import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { checksumOf, PageSource } from "./page_source.ts";
-import { type Done, Sessions, type WriteResult } from "./sessions.ts";
+import { digestWithResult, type Done, Sessions, type WriteResult } from "./sessions.ts";
 import { headPage, malformed, readHead, readSessions, sessionPages } from "./snapshot_pages.ts";
 import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 

@@ -22,7 +22,9 @@
  *
  * @module
  */
+import { crc32 } from "../../packraft/mod.ts";
 import { bytesOfName, isNameOf, nameOfBytes } from "./byte_names.ts";
+import { mixed } from "./digests.ts";
 import { KeptResults } from "./kept_results.ts";
 import type { SessionFields } from "./logged_command.ts";
 
@@ -286,4 +288,20 @@ function resultOfRetry(known: Kept, write: SessionWrite): WriteResult {
   const { index, digest } = known;
   if (digest !== (write.digest | 0)) return { kind: "taken", index };
   return { kind: "done", index, digest, result: bytesOfName(known.result) };
+}
+
+/** Different for different results of one entry, and hardly ever equal for two. */
+export function digestWithResult(history: number, result: WriteResult): number {
+  switch (result.kind) {
+    case "done": {
+      const digest = mixed(history, result.index * 4);
+      return result.result.length === 0 ? digest : mixed(digest, crc32(result.result) + 1);
+    }
+    case "stale":
+      return mixed(history, 3);
+    case "taken":
+      return mixed(history, 11);
+    case "invalid":
+      return mixed(history, 7);
+  }
 }

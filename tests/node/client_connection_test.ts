@@ -105,13 +105,15 @@ testOnLoopback("ClientConnection makes no frames before there is room for them, 
   client.expectAnswer();
   answer(client, "a", flood(made));
   await pause(50);
+  // Between two writes it may wait for its turn, and then no write is untaken.
+  await until(() => client.untakenSinceMs !== undefined, "a write waits");
   const madeUnread = made.count;
   assertEquals(
     madeUnread * 64 * 1024 < FLOOD_BYTES / 2,
     true,
     `${madeUnread} frames made for who reads nothing`,
   );
-  assertEquals([client.isOwedAnAnswer(), client.untakenSinceMs === undefined], [true, false]);
+  assertEquals(client.isOwedAnAnswer(), true);
   const counted = countToEnd(pair.far);
   await told((done) => client.whenDrained(done));
   assertEquals([client.isOwedAnAnswer(), client.untakenSinceMs], [false, undefined]);

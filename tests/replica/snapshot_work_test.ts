@@ -21,7 +21,7 @@ Deno.test("a snapshot that is known to be damaged is not given as the answer, an
         );
       },
     },
-    store: { lastApplied: snapshot.index } as ReplicatedState,
+    store: { lastApplied: snapshot.index, *snapshotPages() {} } as unknown as ReplicatedState,
     afterBytes: Infinity,
     termAt: () => 1,
     tell() {},

@@ -9,12 +9,12 @@
  * @module
  */
 import type { Socket, SocketConstructorOpts } from "node:net";
-import process from "node:process";
 import { ListenError } from "./listen.ts";
 import { closeQuietly } from "./socket_stream.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const net = await import("node:net");
+const { default: process } = await import("node:process");
 
 interface TcpBinding {
   readonly constants: { readonly SOCKET: number };
