@@ -4,6 +4,7 @@
  * @module
  */
 import { offerNativeCrc32 } from "../../packraft/mod.ts";
+import { openConnection } from "./deno_connection.ts";
 import { PermissionError } from "./errors.ts";
 import { type ClientPlatform, nameOf } from "./platform.ts";
 
@@ -37,15 +38,8 @@ export function denoPlatform(): ClientPlatform {
     ...COMMON,
     async connect(address, signal, tls) {
       if (tls !== undefined) return await connectWithNode(address, signal, tls);
-      const { host, port } = address;
       try {
-        const connection = await Deno.connect({ hostname: host, port, signal });
-        if (isToItself(connection)) {
-          connection.close();
-          throw new Deno.errors.ConnectionRefused("nobody listens there: the connection came back to itself");
-        }
-        connection.setNoDelay(true);
-        return connection;
+        return await openConnection(address.host, address.port, signal);
       } catch (error) {
         if (!(error instanceof Deno.errors.NotCapable)) throw error;
         throw new PermissionError(
@@ -54,11 +48,6 @@ export function denoPlatform(): ClientPlatform {
       }
     },
   };
-}
-
-/** Whether a connection leads to itself. The system can do this with a port of this machine on which nobody listens. */
-function isToItself({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
-  return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
 }
 
 /** The same for Node, and for Bun, which has Node's modules. */

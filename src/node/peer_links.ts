@@ -45,6 +45,8 @@ export interface PeerLinksOptions
 
 /** The limit for remembered addresses: a cluster has few members, and anyone may claim to be one. */
 const MAX_HEARD = 32;
+/** The limit for connections of one frame: anyone can ask for them, and each keeps a descriptor for up to `stallMs`. */
+const ONE_SHOTS = { count: 16, perMs: 100 };
 
 interface Linked {
   readonly address: PeerAddress;
@@ -55,6 +57,7 @@ export class PeerLinks {
   readonly #options: PeerLinksOptions;
   readonly #links = new Map<number, Linked>();
   readonly #heardAt = new Map<number, HeardAddress>();
+  #oneShots = { sinceMs: -Infinity, count: 0 };
   /** The greatest number of messages that can have been lost so far. */
   lostMessageCount = 0;
 
@@ -84,16 +87,24 @@ export class PeerLinks {
 
   /**
    * Sends a frame over a new connection. A node that has forgotten its promises may be a second one with the same id,
-   * and the open connection leads to the first.
+   * and the open connection leads to the first. In a flood of such frames the open one has to do.
    */
   sendAnew(node: number, frame: Uint8Array): void {
     const address = this.#addressOf(node);
-    if (address !== undefined) this.#sendOnce(address, frame, node);
+    if (address === undefined) return;
+    if (this.#takeOneShot()) this.#sendOnce(address, frame, node);
+    else this.#linkTo(node, address).send(frame);
   }
 
   /** Sends one frame to any address, over a connection that closes right afterwards. */
   sendToStranger(address: PeerAddress, frame: Uint8Array): void {
     this.#sendOnce(address, frame);
+  }
+
+  #takeOneShot(): boolean {
+    const nowMs = this.#options.platform.now();
+    if (nowMs - this.#oneShots.sinceMs >= ONE_SHOTS.perMs) this.#oneShots = { sinceMs: nowMs, count: 0 };
+    return ++this.#oneShots.count <= ONE_SHOTS.count;
   }
 
   #sendOnce(address: PeerAddress, frame: Uint8Array, node?: number): void {

@@ -7,6 +7,8 @@ import type { Log, LogDetails } from "../console/mod.ts";
 
 /** The limit for remembered kinds: kinds contain node ids, and anyone may claim to be any node. */
 const MAX_KINDS = 256;
+/** Further kinds count as this one while all others are fresh. Else each would push one out, and be logged as new. */
+const OTHER_KINDS = "others";
 
 /**
  * Logs the first trouble of each kind at once. It counts the others, and logs one summary for each interval: a flood
@@ -30,8 +32,9 @@ export class TroubleLog {
   }
 
   /** Counts a trouble. Returns where to log it, if it is to be logged: in a flood nobody has to make the lines. */
-  logFor(kind: string): Log | undefined {
+  logFor(ownKind: string): Log | undefined {
     const nowMs = this.#now();
+    const kind = this.#seen.has(ownKind) || this.#hasRoom(nowMs) ? ownKind : OTHER_KINDS;
     const seen = this.#seen.get(kind);
     if (seen !== undefined && nowMs - seen.saidMs < this.#intervalMs) {
       seen.unsaid++;
@@ -46,5 +49,10 @@ export class TroubleLog {
     }
     return (line, details) =>
       this.#log(unsaid > 0 ? `${line} (and ${unsaid} more like it before)` : line, details);
+  }
+
+  #hasRoom(nowMs: number): boolean {
+    const [oldest] = this.#seen.values();
+    return this.#seen.size < MAX_KINDS || nowMs - (oldest?.saidMs ?? 0) >= this.#intervalMs;
   }
 }

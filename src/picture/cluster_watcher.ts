@@ -29,6 +29,7 @@ export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   /** By the address. */
   readonly #nodes = new Map<string, AskedNode>();
+  #isClosed = false;
   #last: Picture | undefined;
   /** What the nodes reported for the last picture. */
   #earlier: readonly NodeReport[] = [];
@@ -44,11 +45,15 @@ export class ClusterWatcher {
     if (last !== undefined && this.#options.platform.now() - last.atMs < maxAgeMs) {
       return Promise.resolve(last);
     }
-    return this.#next ??= this.#look().finally(() => this.#next = undefined);
+    return this.#next ??= this.#look().finally(() => {
+      this.#next = undefined;
+      if (this.#isClosed) this.close(); // a look that was under way has connected again
+    });
   }
 
   /** Closes all connections. */
   close(): void {
+    this.#isClosed = true;
     for (const node of this.#nodes.values()) node.close();
     this.#nodes.clear();
   }

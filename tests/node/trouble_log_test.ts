@@ -137,10 +137,12 @@ Deno.test("TroubleLog.say() says the first of a kind and then counts, once per i
 
 Deno.test("TroubleLog.say() remembers a bounded number of kinds: they may name whoever claims to be a node", () => {
   const lines: string[] = [];
-  const trouble = new TroubleLog((line) => lines.push(line), () => 0);
-  for (let node = 1; node <= 300; node++) trouble.say(`vote of ${node}`, `${node}`);
+  let nowMs = 0;
+  const trouble = new TroubleLog((line) => lines.push(line), () => nowMs, 1_000);
+  for (let count = 0; count < 3_000; count++) trouble.say(`vote of ${count % 300}`, `${count}`);
+  assertEquals(lines.length, 256 + 1, "the rest count as one kind");
   lines.length = 0;
-  trouble.say("vote of 300", "still known");
-  trouble.say("vote of 1", "forgotten");
-  assertEquals(lines, ["forgotten"]);
+  nowMs = 1_000;
+  for (const kind of ["new", "newer"]) trouble.say(kind, kind);
+  assertEquals(lines, ["new", "newer"]);
 });

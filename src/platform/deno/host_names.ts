@@ -30,6 +30,8 @@ const STALE_MS = 30_000;
 const PAUSE_MS = 1_000;
 /** Anyone may claim to be found at some name. A cluster has only a few. */
 const MAX_NAMES = 32;
+/** A lookup cannot be stopped, and takes a thread. Behind thousands of made-up names, those of members would wait. */
+const MAX_LOOKUPS = 16;
 
 interface Known {
   addresses: readonly string[];
@@ -42,6 +44,7 @@ export class HostNames {
   readonly #lookup: Lookup;
   readonly #now: () => number;
   readonly #known = new Map<string, Known>();
+  #lookupCount = 0;
 
   constructor(lookup: Lookup, now: () => number) {
     this.#lookup = lookup;
@@ -53,6 +56,9 @@ export class HostNames {
    */
   async addressesOf(host: string): Promise<readonly string[]> {
     if (isAddress(host)) return [host];
+    if (this.#lookupCount >= MAX_LOOKUPS && !this.#known.has(host)) {
+      throw new Error(`cannot resolve ${host} while ${MAX_LOOKUPS} other names wait for the resolver`);
+    }
     const known = this.#entryOf(host);
     const ageMs = this.#now() - known.askedMs;
     if (known.lookup === undefined && ageMs > (known.addresses.length > 0 ? STALE_MS : 0)) {
@@ -83,12 +89,16 @@ export class HostNames {
 
   #ask(host: string, known: Known): void {
     known.askedMs = this.#now();
+    this.#lookupCount++;
     known.lookup = this.#lookup(host).then((addresses) => {
       // The address that works stays in front.
       const [first] = known.addresses;
       const isKept = first !== undefined && addresses.includes(first);
       known.addresses = isKept ? [first, ...addresses.filter((address) => address !== first)] : addresses;
-    }).finally(() => known.lookup = undefined);
+    }).finally(() => {
+      known.lookup = undefined;
+      this.#lookupCount--;
+    });
     // A caller that has addresses does not wait for the lookup.
     known.lookup.catch(() => {});
   }

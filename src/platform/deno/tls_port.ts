@@ -68,16 +68,21 @@ export class TlsPort implements CountingPort {
 
   /** Waits for the first byte. */
   #greet(socket: Socket): void {
-    // It was reset before it was accepted. All such would have one name, and overwrite each other's time limits.
+    // It was reset before it was accepted, and has no name.
     if (socket.remoteAddress === undefined) return void socket.destroy();
     const name = nameOf(socket);
-    const limit = setTimeout(() => this.#drop(name), HANDSHAKE_LIMIT_MS);
+    // Nobody tells of a reset during a handshake. So one of this name may still be here, and no limit would reach it.
+    this.#drop(name);
+    const drop = () => {
+      if (this.#arriving.get(name)?.socket === socket) this.#drop(name);
+    };
+    const limit = setTimeout(drop, HANDSHAKE_LIMIT_MS);
     this.#arriving.set(name, { socket, cancelLimit: () => clearTimeout(limit) });
-    socket.on("error", () => this.#drop(name));
-    socket.once("close", () => this.#drop(name));
+    socket.on("error", drop);
+    socket.once("close", drop);
     socket.once("readable", () => {
       const first: Uint8Array | null = socket.read();
-      if (first === null) return this.#drop(name);
+      if (first === null) return drop();
       socket.unshift(first);
       if (first[0] === HANDSHAKE_BYTE) this.#currentHandshakes().emit("connection", socket);
       else this.#hand(socket, undefined);

@@ -46,6 +46,19 @@ Deno.test("HostNames waits for a resolver only the first time, and asks once how
   assertEquals(resolver.asked, ["node1", "node1"]);
 });
 
+Deno.test("made-up names that wait for a silent resolver do not push out those that are known", async () => {
+  const resolver = new Resolver();
+  void resolver.names.addressesOf("node1");
+  await resolver.answer("10.0.0.1");
+  for (let count = 0; count < 100; count++) resolver.names.addressesOf(`made-up-${count}`).catch(() => {});
+  assertEquals(resolver.asked.length, 1 + 16);
+  await assertRejects(() => resolver.names.addressesOf("node2"), Error, "while 16 other names wait");
+  assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.1"]);
+  await resolver.answer("10.0.0.9");
+  void resolver.names.addressesOf("node2");
+  assertEquals(resolver.asked.at(-1), "node2");
+});
+
 Deno.test("HostNames tries another address after one that failed, and finds a name that has moved", async () => {
   const resolver = new Resolver();
   const first = resolver.names.addressesOf("node1");
