@@ -1,3 +1,4 @@
+import { connect } from "node:net";
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CertifiedName } from "../../../packraft/mod.ts";
 import { linesOf } from "../../../src/cli/lines.ts";
@@ -12,6 +13,7 @@ import { peerProblemOf, type Trust } from "../../../src/node/proofs.ts";
 import { TroubleLog } from "../../../src/node/trouble_log.ts";
 import { AcceptingPort } from "../../../src/platform/deno/accepting_port.ts";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
+import { freePorts } from "../../../src/platform/deno/free_ports.ts";
 import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
 import { TlsPort } from "../../../src/platform/deno/tls_port.ts";
 import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
@@ -287,14 +289,6 @@ testOnLoopback(
     });
     await until(() => streams.length === 1, "the handshake is over");
     assertEquals(failures, [{ message: "Too many open files", isShortage: true }]);
-    const isClosed = (connection: Deno.TcpConn) => {
-      try {
-        connection.setNoDelay(true);
-        return false;
-      } catch (error) {
-        return error instanceof Deno.errors.BadResource;
-      }
-    };
     assertEquals(accepted.map(isClosed), [false]);
     streams[0]?.close();
     await until(() => accepted.every(isClosed), "Deno's own descriptor is closed too");
@@ -302,6 +296,39 @@ testOnLoopback(
     await told((done) => port.close(done));
   },
 );
+
+function isClosed(connection: Deno.TcpConn): boolean {
+  try {
+    connection.setNoDelay(true);
+    return false;
+  } catch (error) {
+    return error instanceof Deno.errors.BadResource;
+  }
+}
+
+testOnLoopback("a handshake does not hide an earlier one of the same address from the limits", async () => {
+  // Two listeners stand for a stranger who resets, and comes again from the same port.
+  const listeners = [0, 0].map((port) => Deno.listen({ hostname: HOST, port }));
+  const accepted: Deno.TcpConn[] = [];
+  for (const listener of listeners) {
+    const accept = listener.accept.bind(listener);
+    listener.accept = async () => {
+      const connection = await accept();
+      accepted.push(connection);
+      return connection;
+    };
+  }
+  const port = new TlsPort(listeners, await identityOf(nodeNamed(1)));
+  port.begin(() => {}, () => {});
+  const [localPort] = freePorts(HOST, 1);
+  const strangers = listeners.map(({ addr }) =>
+    connect({ host: HOST, port: addr.port, localAddress: HOST, localPort }).on("error", () => {})
+  );
+  await until(() => accepted.length === 2, "both are accepted");
+  await told((done) => port.close(done));
+  await until(() => accepted.every(isClosed), "both are closed");
+  for (const stranger of strangers) stranger.destroy();
+});
 
 const nodeProblem = processProblem ??
   await run("node", ["--version"]).then(() => undefined, () => "there is no node here");
