@@ -1,5 +1,5 @@
 /**
- * Opens a TCP connection with Deno, for clients and nodes alike.
+ * Opens a client's TCP connection with Deno.
  *
  * @module
  */

@@ -52,7 +52,8 @@ export class TroubleLog {
   }
 
   #hasRoom(nowMs: number): boolean {
+    if (this.#seen.size < MAX_KINDS) return true;
     const [oldest] = this.#seen.values();
-    return this.#seen.size < MAX_KINDS || nowMs - (oldest?.saidMs ?? 0) >= this.#intervalMs;
+    return nowMs - (oldest?.saidMs ?? 0) >= this.#intervalMs;
   }
 }

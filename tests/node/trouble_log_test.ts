@@ -144,5 +144,7 @@ Deno.test("TroubleLog.say() remembers a bounded number of kinds: they may name w
   lines.length = 0;
   nowMs = 1_000;
   for (const kind of ["new", "newer"]) trouble.say(kind, kind);
-  assertEquals(lines, ["new", "newer"]);
+  trouble.say("vote of 200", "still known");
+  trouble.say("vote of 1", "forgotten");
+  assertEquals(lines, ["new", "newer", "still known (and 9 more like it before)", "forgotten"]);
 });

@@ -47,7 +47,6 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/platform": [
     "packraft",
     "src/access",
-    "src/client", // a node opens its connections as a client does
     "src/config",
     "src/raft",
     "src/storage",

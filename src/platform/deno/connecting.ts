@@ -3,11 +3,10 @@
  *
  * @module
  */
-import { openConnection } from "../../client/deno_connection.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream } from "../../node/platform.ts";
 import type { HostNames } from "./host_names.ts";
-import { SocketStream } from "./socket_stream.ts";
+import { closeQuietly, SocketStream } from "./socket_stream.ts";
 
 /** Opens a connection to an IP address. Rejects with the reason if that fails. */
 export type Open = (
@@ -39,8 +38,30 @@ export async function connectTo(
   throw failure;
 }
 
-export const openWithoutTls: Open = async (address, port, signal, traffic) =>
-  new SocketStream(await openConnection(address, port, signal), traffic);
+export const openWithoutTls: Open = async (address, port, signal, traffic) => {
+  signal.throwIfAborted();
+  // Deno looks at its signal once more when the connection stands, and then throws without closing the socket.
+  const unchecked = Object.assign(AbortSignal.any([signal]), { throwIfAborted() {} });
+  const connection = await Deno.connect({ hostname: address, port, signal: unchecked });
+  if (signal.aborted) {
+    closeQuietly(connection);
+    throw signal.reason;
+  }
+  if (isToItself(connection)) {
+    closeQuietly(connection);
+    throw new Error("nobody listens there: the connection came back to itself");
+  }
+  connection.setNoDelay(true);
+  return new SocketStream(connection, traffic);
+};
+
+/**
+ * Whether a connection leads to itself. This happens when the system gives an outgoing connection the very port that it
+ * connects to, because nobody listens there. Whatever is sent then comes back.
+ */
+function isToItself({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
+  return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
+}
 
 /** Stops waiting for a resolver when the signal comes. The resolver itself cannot be stopped. */
 function whileWanted<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
