@@ -14,10 +14,11 @@ const HOST = "127.0.0.1";
 function pageAt(node: HttpNode, platform: ClientPlatform, door?: Door) {
   const store = door && { counter: door.gateway, identify: () => undefined };
   const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform, store);
-  return async (path: string, exchange = exchangeWith(HOST)) => {
+  const answerTo = async (path: string, exchange = exchangeWith(HOST)) => {
     const visit = { request: new Request(`http://${HOST}${path}`), path, peerHost: HOST };
     return await page.routes.find((route) => route.path === path)?.answer(visit, exchange);
   };
+  return Object.assign(answerTo, { [Symbol.dispose]: page.close });
 }
 
 testOnLoopback("a crowd gets few clients, and the page serves again when it has gone", async () => {
@@ -26,6 +27,14 @@ testOnLoopback("a crowd gets few clients, and the page serves again when it has 
   const crowd = await Promise.all(Array.from({ length: 20 }, () => visit("/page/databases")));
   assertEquals(crowd.map((answer) => answer?.status), [...Array(16).fill(200), ...Array(4).fill(503)]);
   assertEquals((await visit("/page/databases"))?.status, 200);
+});
+
+testOnLoopback("only so many wait for a picture", async () => {
+  await using node = await HttpNode.start();
+  using visit = pageAt(node, runtimePlatform());
+  const crowd = await Promise.all(Array.from({ length: 260 }, () => visit("/page/picture")));
+  assertEquals(crowd.map((answer) => answer?.status), [...Array(256).fill(200), ...Array(4).fill(503)]);
+  assertEquals((await visit("/page/picture"))?.status, 200);
 });
 
 testOnLoopback("lists of long values are read two at a time, and a few entries at a time", async () => {

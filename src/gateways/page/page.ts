@@ -29,6 +29,8 @@ const HEADERS = {
 
 /** Actions have a limit of their own, so that those who only read cannot keep an admin out. */
 const MAX_ACTIONS = 4;
+/** Visitors share a picture, and wait for it for a moment only. So a whole class can look. */
+const MAX_LOOKS = 256;
 
 export interface Page {
   readonly routes: readonly Route[];
@@ -49,7 +51,7 @@ export function pageOf(
   const way = { self: self.address, platform };
   const routes: Route[] = [
     { path: "/", method: "GET", accepts: "text/html", audience: "anybody", answer: () => fileOf(PAGE) },
-    {
+    ...fewAtOnce(MAX_LOOKS, [{
       path: "/page/picture",
       method: "GET",
       audience: "read",
@@ -57,7 +59,7 @@ export function pageOf(
         const token = bearerTokenIn(request.headers.get("authorization"));
         return Response.json(await watchers.look(token), { headers: { "cache-control": "no-store" } });
       },
-    },
+    }]),
     // The page asks this to know whether to offer the actions of an admin.
     {
       path: "/page/admin",
