@@ -69,16 +69,7 @@ function anchored(path: string): string {
 /** The same, with another way to open the HTTP port. */
 export async function startNodeWith(prepare: PrepareDoor, options: ServingOptions): Promise<RunningNode> {
   requireDenoVersion();
-  requireOptions("startNode", options, [
-    "config",
-    "node",
-    "dataDirectory",
-    "address",
-    "machine",
-    "levels",
-    "join",
-    "log",
-  ]);
+  requireOptions("startNode", options);
   try {
     return await startWithAccess(prepare, options, harmlessLog(options.log ?? lineLog()));
   } catch (error) {

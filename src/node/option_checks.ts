@@ -7,17 +7,28 @@
 import { ConfigError } from "../config/errors.ts";
 import { shownKind } from "../machine/mod.ts";
 
+/** Else `isRejoining: "true"` would count as no, and a node with an old directory would vote. */
+const SWITCH = {
+  isRight: (isOn: unknown) => isOn === undefined || typeof isOn === "boolean",
+  wanted: "true or false",
+};
+
+const ADVISER = {
+  isRight: (advise: unknown) => advise === undefined || typeof advise === "function",
+  wanted: "a function that takes a notice",
+};
+
 /** What an option has to be, and how people are told so. */
 const OPTIONS = {
-  dataDirectory: {
-    isRight: (path) => typeof path === "string" && path !== "",
-    wanted: "a path, as a text that is not empty",
-  },
   config: {
     isRight: (config) => Array.isArray(Object(config).nodes),
     wanted: "what parseClusterConfig returns",
   },
   node: { isRight: (id) => typeof id === "number", wanted: "its id, as a number" },
+  dataDirectory: {
+    isRight: (path) => typeof path === "string" && path !== "",
+    wanted: "a path, as a text that is not empty",
+  },
   address: {
     isRight: (address) => address === undefined || typeof Object(address).host === "string",
     wanted: "an object with host, peerPort and clientPort",
@@ -38,15 +49,27 @@ const OPTIONS = {
     isRight: (levels) => levels === undefined || Array.isArray(levels),
     wanted: "an array of versions",
   },
+  members: {
+    isRight: (members) => members === undefined || Array.isArray(Object(members).members),
+    wanted: "a Configuration, or a client as join instead",
+  },
+  advise: ADVISER,
+  adviseOnCluster: ADVISER,
+  isRejoining: SWITCH,
+  isNewCluster: SWITCH,
+  hasConsole: SWITCH,
+  serverMsgs: SWITCH,
+  clientMsgs: SWITCH,
+  isPolite: SWITCH,
 } satisfies Record<string, { isRight(value: unknown): boolean; wanted: string }>;
 
 type OptionName = keyof typeof OPTIONS;
 
-/** @throws ConfigError unless each of these options of the function `caller` has the right type */
+/** @throws ConfigError unless each of these options of the function `caller` has the right type; by default all */
 export function requireOptions(
   caller: string,
   options: { readonly [name in OptionName]?: unknown },
-  names: readonly OptionName[],
+  names: readonly OptionName[] = Object.keys(OPTIONS) as OptionName[],
 ): void {
   const field = names.find((name) => !OPTIONS[name].isRight(options[name]));
   if (field === undefined) return;

@@ -34,6 +34,16 @@ const WRONG = {
   levels: "v2",
   address: "localhost:8001:9001",
   machine: null,
+  members: [],
+  advise: "call me",
+  adviseOnCluster: "call me",
+  // As they come from the environment.
+  isRejoining: "true",
+  isNewCluster: "true",
+  hasConsole: "false",
+  serverMsgs: "0",
+  clientMsgs: "0",
+  isPolite: 1,
 };
 
 testOnLoopback("an option of the wrong type is named", async () => {
@@ -94,6 +104,26 @@ testOnLoopback("a start warns if the machine has another digest than its snapsho
   assertEquals(await warningsWith(new Counter()), 0);
   assertEquals(await warningsWith(Object.defineProperty(new Counter(), "digest", { value: 7 })), 1);
 });
+
+testOnLoopback(
+  "a capture that throws ends the node, and a mended machine has all that was written",
+  async () => {
+    using options = rightOptions();
+    const machine = Object.assign(new Counter(), { capture: () => fail("oh") });
+    const first = await startNode({ ...options, machine });
+    const servers = [{ host: HOST, port: first.address.clientPort }];
+    using client = new DraftyClient({ servers, timeoutMs: 20_000 });
+    await client.submit("2");
+    const givenUp = new AbortController();
+    const snapshot = assertRejects(() => client.snapshot({ signal: givenUp.signal }));
+    assertEquals((await first.ended).error?.code, "brokenMachine");
+    givenUp.abort();
+    await snapshot;
+    const second = await startNode(options);
+    await using _running = { [Symbol.asyncDispose]: () => second.stop() };
+    assertEquals(new TextDecoder().decode((await client.submit("1")).result), "3");
+  },
+);
 
 const FAILING_LOGS = { throws: () => fail("closed"), rejects: () => Promise.reject(new Error("closed")) };
 
