@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { encodedOf, keyBytesOf } from "../client/deno_kv/entries.ts";
-import type { EncodedValue, Lifetime } from "../client/mod.ts";
-import { UsageError } from "./errors.ts";
+import { decodeV8, type EncodedValue, encodeV8, type Lifetime } from "../client/mod.ts";
 import { IoError } from "./io.ts";
 
 const SQLITE_MARK = "SQLite format 3\0";
+/** What the numbers in the column `v_encoding` stand for. */
+const ENCODINGS: Readonly<Record<number, EncodedValue["encoding"]>> = { 1: "v8", 2: "u64", 3: "bytes" };
 
 export interface ImportedPair {
   readonly key: Uint8Array;
@@ -28,27 +28,37 @@ export async function isSqliteFile(path: string): Promise<boolean> {
   }
 }
 
-/** All pairs that have not expired. */
+/**
+ * All pairs that have not expired. They come from the table itself: Deno KV does not tell when a pair expires, and not
+ * every key and value that it gives can be turned back into its bytes.
+ */
 export async function* denoKvPairs(path: string): AsyncGenerator<ImportedPair, void> {
-  if (typeof Deno.openKv !== "function") {
-    throw new UsageError(`only Deno KV can read ${path}; start Deno with --unstable-kv`);
-  }
   const { DatabaseSync } = await import("node:sqlite");
   try {
-    // Deno KV does not tell when a pair expires, but its table does. This comes first: it fails for the file of
-    // another program, to which Deno.openKv would add tables.
     using tables = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
-    const expiry = tables.prepare("select expiration_ms from kv where k = ?");
-    using kv = await Deno.openKv(path);
-    for await (const entry of kv.list({ prefix: [] }, { batchSize: 500 })) {
-      const key = keyBytesOf(entry.key);
-      const row = expiry.get(key);
-      if (row === undefined) continue; // it was removed just now
+    const rows = tables.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
+    for (const row of rows.iterate()) {
       const endMs = Number(row.expiration_ms); // negative for never
       if (endMs >= 0 && endMs <= Date.now()) continue;
-      yield { key, value: encodedOf(entry.value), lifetime: endMs < 0 ? {} : { expiresAt: new Date(endMs) } };
+      yield {
+        key: row.k as Uint8Array,
+        value: valueOf(row.v as Uint8Array, Number(row.v_encoding)),
+        lifetime: endMs < 0 ? {} : { expiresAt: new Date(endMs) },
+      };
     }
   } catch (error) {
     throw new IoError(`cannot read ${path}`, error, "name a file of Deno KV that you may read and write");
+  }
+}
+
+function valueOf(value: Uint8Array, number: number): EncodedValue {
+  const encoding = ENCODINGS[number];
+  if (encoding === undefined) throw new TypeError(`a value has the encoding ${number}, not 1 to 3`);
+  if (encoding !== "v8") return { value, encoding };
+  try {
+    // Written anew, in a version of the format that older engines read too.
+    return { value: encodeV8(decodeV8(value)), encoding };
+  } catch {
+    return { value, encoding }; // an object of Deno, which Deno can read again
   }
 }
