@@ -107,3 +107,9 @@ Deno.test("a pair that goes with a lease says so: no file can keep it alive", ()
   const entry = entryOf(new TextEncoder().encode("k"), typedValue(NO_OPTIONS, "", "v"));
   assertEquals(pairJson("", entry, true), { key: "k", value: "v", leased: true });
 });
+
+Deno.test("a pair that ends after the last day of a Date does not end an export", () => {
+  const more = { expiresAtMs: Number.MAX_SAFE_INTEGER };
+  const pair = pairJson("", entryOf(Uint8Array.of(107), typedValue(NO_OPTIONS, "", "v"), more));
+  assertEquals(lifetimeOfJson(pair, "line 1"), { expiresAt: new Date("+275760-09-13T00:00:00Z") });
+});

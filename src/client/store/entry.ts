@@ -7,6 +7,8 @@ import { type Encoding, type StoredPair, versionstampOf } from "../../../packraf
 import { decodeTupleKey, decodeU64, decodeV8, type KeyPart } from "../../encodings/mod.ts";
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+/** The store takes later times than a `Date` can hold. An invalid `Date` would end every export that meets it. */
+const LAST_DATE_MS = 8_640_000_000_000_000;
 
 /** A pair of the store. */
 export class Entry {
@@ -29,7 +31,7 @@ export class Entry {
     this.value = value;
     this.encoding = encoding;
     this.version = versionstampOf(version);
-    this.expiresAt = expiresAtMs === 0 ? undefined : new Date(expiresAtMs);
+    this.expiresAt = expiresAtMs === 0 ? undefined : new Date(Math.min(expiresAtMs, LAST_DATE_MS));
     this.ttlMs = ttlMs === 0 ? undefined : ttlMs;
   }
 
