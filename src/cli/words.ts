@@ -32,12 +32,14 @@ export function wordsOf(line: string): Word[] {
     while (isBlank(line[at])) at++;
     if (at >= line.length) return words;
     const start = at;
+    // Found once for each word. To look at the growing text for each character takes minutes for a long value.
+    const valueStart = start + (/^--[\w-]+=/.exec(line.slice(start))?.[0].length ?? 0);
     let text = "";
     let openQuote: string | undefined;
     while (at < line.length && (openQuote !== undefined || !isBlank(line[at]))) {
       const character = line[at++] ?? "";
       if (openQuote === undefined) {
-        const mayQuote = at - 1 === start || /^--[\w-]+=$/.test(text);
+        const mayQuote = at - 1 === start || at - 1 === valueStart;
         if (mayQuote && (character === '"' || character === "'")) openQuote = character;
         else text += character;
       } else if (character === openQuote) {

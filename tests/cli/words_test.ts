@@ -41,3 +41,9 @@ Deno.test("what is quoted is one word again, with either quote", () => {
     { examples: [[["--a='"], '"']] },
   );
 });
+
+Deno.test("the longest value is one word: if each character cost as much as all before it, this would not end", () => {
+  for (const value of ["x".repeat(2 ** 20), `[${'"x",'.repeat(2 ** 18)}`]) {
+    assertEquals(splitWords(`put k ${value}`).at(-1), value);
+  }
+});
