@@ -25,7 +25,14 @@
 import type { EncodedValue, Lifetime } from "../client/mod.ts";
 import { type Arguments, type Option, parseArguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
-import { type JsonObject, keyOfJson, lifetimeOfJson, objectOf, valueOfJson } from "./pair_json.ts";
+import {
+  digitsOfJson,
+  type JsonObject,
+  keyOfJson,
+  lifetimeOfJson,
+  objectOf,
+  valueOfJson,
+} from "./pair_json.ts";
 import { type TypedKey, typedKey } from "./typed_keys.ts";
 import { typedValue, u64Bytes } from "./typed_values.ts";
 import { lifetimeMs, versionstamp } from "./values.ts";
@@ -44,6 +51,7 @@ export type Step =
 type Given = Pick<Arguments, "flags" | "values">;
 
 const NUMBER_STEPS = ["sum", "min", "max"] as const;
+const SET_MEMBERS = ["value", "json", "u64", "v8", "expires_at", "ttl_ms"];
 const LINE_OPTIONS: readonly Option[] = [
   { name: "ttl", value: "TIME", summary: "" },
   { name: "as", value: "KIND", summary: "" },
@@ -99,11 +107,10 @@ function stepsOfJson({ checks = [], writes = [], ...others }: JsonObject, given:
   if (other !== undefined || !Array.isArray(checks) || !Array.isArray(writes)) {
     throw new UsageError(`the operation has ${other ?? "no lists"}; give {"checks":[...],"writes":[...]}`);
   }
-  const database = given.values.get("db") ?? "default";
   return [
-    ...checks.map((check: JsonObject, i): Step => {
+    ...checks.map((check: unknown, i): Step => {
       const where = `check ${i + 1}`;
-      const { version } = check;
+      const { key, version } = membersOf(check, where);
       if (version !== null && typeof version !== "string") {
         throw new UsageError(
           `${where} has no version; give 20 hex digits, or null for a key that must not exist`,
@@ -111,30 +118,55 @@ function stepsOfJson({ checks = [], writes = [], ...others }: JsonObject, given:
       }
       return {
         kind: "check",
-        key: keyOfJson(check.key, database, where),
+        key: keyIn(given, key, where),
         version: version === null ? null : versionstamp(where, version),
       };
     }),
-    ...writes.map((write: JsonObject, i) => stepOfJson(write, database, `write ${i + 1}`)),
+    ...writes.map((write: unknown, i) => stepOfJson(write, given, `write ${i + 1}`)),
   ];
 }
 
-function stepOfJson(write: JsonObject, database: string, where: string): Step {
-  const key = (name: string) => keyOfJson(write[name], database, where);
-  if ("set" in write) {
-    return {
-      kind: "set",
-      key: key("set"),
-      value: valueOfJson(write, where),
-      lifetime: lifetimeOfJson(write, where),
-    };
+function stepOfJson(step: unknown, given: Given, where: string): Step {
+  const write = membersOf(step, where);
+  const kind = (["set", "delete", "delete_prefix", ...NUMBER_STEPS] as const).find((name) => name in write);
+  if (kind === undefined) {
+    throw new UsageError(
+      `${where} says nothing to do; give set, delete, delete_prefix, sum, min or max, with a key`,
+    );
   }
-  if ("delete" in write) return { kind: "delete", key: key("delete") };
-  if ("delete_prefix" in write) return { kind: "deletePrefix", key: key("delete_prefix") };
-  const number = NUMBER_STEPS.find((name) => name in write);
-  if (number !== undefined) return { kind: number, key: key(number), number: u64Of(`${write.u64}`) };
+  // Else "ttl" would make a pair that never goes, and "version" a condition that nobody checks.
+  const known = [kind, ...kind === "set" ? SET_MEMBERS : kind.startsWith("delete") ? [] : ["u64"]];
+  const other = Object.keys(write).find((name) => !known.includes(name));
+  if (other !== undefined) {
+    throw new UsageError(
+      `${where} has ${other}, which does not go with ${kind}; give only ${known.join(", ")}`,
+    );
+  }
+  const key = keyIn(given, write[kind], where);
+  if (kind === "set") {
+    return { kind, key, value: valueOfJson(write, where), lifetime: lifetimeOfJson(write, where) };
+  }
+  if (kind === "delete") return { kind, key };
+  if (kind === "delete_prefix") return { kind: "deletePrefix", key };
+  return { kind, key, number: u64Of(digitsOfJson(write.u64, where)) };
+}
+
+/** The lines of an export have `db`. To pass it over would change another database than the one that is meant. */
+function membersOf(step: unknown, where: string): JsonObject {
+  if (typeof step !== "object" || step === null) {
+    throw new UsageError(`${where} is ${JSON.stringify(step)}; give an object`);
+  }
+  if ("db" in step) throw new UsageError(`${where} has db; name the database with --db`);
+  return step as JsonObject;
+}
+
+function keyIn({ values }: Given, key: unknown, where: string): TypedKey {
+  const database = values.get("db");
+  const typed = keyOfJson(key, database ?? "default", where);
+  if (database === undefined || typed.space === database) return typed;
+  const text = JSON.stringify(key);
   throw new UsageError(
-    `${where} says nothing to do; give set, delete, delete_prefix, sum, min or max, with a key`,
+    `${where}: ${text} is no tuple, and database ${database} has no other keys; give [${text}]`,
   );
 }
 

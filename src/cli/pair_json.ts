@@ -70,9 +70,17 @@ export function valueOfJson(pair: JsonObject, where: string): EncodedValue {
   }
   const { value, json, u64, v8 } = pair;
   if (json !== undefined) return { value: encodeV8(json), encoding: "v8" };
-  if (u64 !== undefined) return { value: u64Bytes(`${u64}`), encoding: "u64" };
+  if (u64 !== undefined) return { value: u64Bytes(digitsOfJson(u64, where)), encoding: "u64" };
   if (v8 !== undefined) return { value: bytesOfJson({ hex: v8 }, `${where}: v8`), encoding: "v8" };
   return { value: bytesOfJson(value, `${where}: the value`), encoding: "bytes" };
+}
+
+/** The text of a member `u64`. A large number of JSON has lost its last digits when it gets here. */
+export function digitsOfJson(u64: unknown, where: string): string {
+  if (typeof u64 !== "number" || u64 <= Number.MAX_SAFE_INTEGER) return `${u64}`;
+  throw new UsageError(
+    `${where}: u64 may have been rounded to ${u64}; give a number above ${Number.MAX_SAFE_INTEGER} in quotes`,
+  );
 }
 
 export function lifetimeOfJson(

@@ -56,3 +56,27 @@ Deno.test("a line that is not understood is refused with its number and what is"
   ];
   for (const [text, hint] of refusals) await assertRejects(() => stepsOf(text, NO_OPTIONS), UsageError, hint);
 });
+
+Deno.test("JSON that would do something else than it says is refused", async () => {
+  const inShop = { ...NO_OPTIONS, values: new Map([["db", "shop"]]) };
+  const refusals: [text: string, hint: string, given?: typeof NO_OPTIONS][] = [
+    ['{"writes":[{"db":"shop","delete_prefix":[]}]}', "write 1 has db; name the database with --db"],
+    ['{"checks":[{"db":"shop","key":["a"],"version":null}]}', "check 1 has db"],
+    ['{"writes":[{"set":"a","value":"1","ttl":5}]}', "write 1 has ttl, which does not go with set"],
+    ['{"writes":[{"set":"a","value":"1","delete":"b"}]}', "write 1 has delete"],
+    ['{"writes":[{"delete":"a","version":null}]}', "write 1 has version"],
+    ['{"writes":[{"sum":"a","u64":"1","ttl_ms":5}]}', "write 1 has ttl_ms"],
+    ['{"writes":[{"delete_prefix":"a"}]}', 'write 1: "a" is no tuple, and database shop', inShop],
+    ['{"writes":[{"sum":"a","u64":9007199254740993}]}', "write 1: u64 may have been rounded"],
+    ['{"writes":[{"set":"a","u64":9007199254740993}]}', "write 1: u64 may have been rounded"],
+    ['{"writes":[null]}', "write 1 is null; give an object"],
+    ['{"checks":[null]}', "check 1 is null; give an object"],
+  ];
+  for (const [text, hint, given = NO_OPTIONS] of refusals) {
+    await assertRejects(() => stepsOf(text, given), UsageError, hint);
+  }
+  assertEquals(
+    await stepsOf('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
+    await stepsOf('sum ["a"] 7', inShop),
+  );
+});
