@@ -18,7 +18,14 @@ const MAX_TEXT_BYTES = 4 * MAX_COMMAND_BYTES;
 
 export async function atomic(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
   const { io, isJson, given } = context;
-  const text = textOf(io.input(path, MAX_TEXT_BYTES));
+  const source = path === "-" ? "the input" : path;
+  const bytes = io.input(path, MAX_TEXT_BYTES + 1);
+  if (bytes.length > MAX_TEXT_BYTES) {
+    throw new UsageError(
+      `${source} has more than ${MAX_TEXT_BYTES} B; give several operations, or use import`,
+    );
+  }
+  const text = textOf(bytes);
   if (text === undefined) {
     throw new UsageError(`${path} is no UTF-8 text; write bytes as {"hex":"00ff"} in JSON`);
   }
@@ -26,7 +33,7 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
   const space = steps[0]?.key.space;
   if (space === undefined) {
     throw new UsageError(
-      `${path === "-" ? "the input" : path} has no check and no change; see drafty help client atomic`,
+      `${source} has no check and no change; see drafty help client atomic`,
     );
   }
   if (steps.some(({ key }) => key.space !== space)) {

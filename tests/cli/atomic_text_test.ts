@@ -1,6 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { stepsOf } from "../../src/cli/atomic_text.ts";
 import { UsageError } from "../../src/cli/errors.ts";
+import { runWith } from "./capture.ts";
 
 const NO_OPTIONS = { flags: new Set<string>(), values: new Map<string, string>() };
 const VERSION = "00000000000000070000";
@@ -79,4 +80,14 @@ Deno.test("JSON that would do something else than it says is refused", async () 
     await stepsOf('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
     await stepsOf('sum ["a"] 7', inShop),
   );
+});
+
+Deno.test("a text that is too long is refused, and not done up to where it was cut", async () => {
+  const text = new TextEncoder().encode(`set a 1\n#${"x".repeat(8 * 2 ** 20)}\ncheck a absent\n`);
+  const input = (_path: string, upToBytes: number) => text.subarray(0, upToBytes);
+  const { exitCode, err } = await runWith({ input }, "client", "atomic", "--server", "127.0.0.1:1");
+  assertEquals([exitCode, err], [
+    2,
+    "drafty: the input has more than 8388608 B; give several operations, or use import\n",
+  ]);
 });
