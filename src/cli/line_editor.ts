@@ -7,6 +7,7 @@
  * @module
  */
 import type { Interface } from "node:readline";
+import { withoutTokens } from "../config/secrets.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** The possible replacements for `replaced`, which is the end of the typed text. */
@@ -186,10 +187,11 @@ export class LineEditor implements Disposable {
 
 /**
  * Whether a line goes into the history. As in a shell, a space at the start keeps a secret line out. So does `--token`,
- * which people type although it is refused.
+ * which people type although it is refused, and a token in any place.
  */
 export function isKept(line: string): boolean {
-  return line.trim() !== "" && !line.startsWith(" ") && !/--token[ =]/.test(line);
+  return line.trim() !== "" && !line.startsWith(" ") && !/--token[ =]/.test(line) &&
+    withoutTokens(line) === line;
 }
 
 function setRaw(terminal: Terminal, isRaw: boolean): void {

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { withoutTokens } from "../config/secrets.ts";
 import { VERSION } from "../version.ts";
 import { type Arguments, isGiven } from "./arguments.ts";
 import { CLIENT_COMMANDS } from "./client_commands.ts";
@@ -114,7 +115,7 @@ async function answer(
   } catch (error) {
     if (error instanceof ClosedPipe) throw error;
     const end = endOfError(error);
-    await answerIo.end({ ...end, message: asTypedHere(end.message) }, where);
+    await answerIo.end({ ...end, message: asTypedHere(withoutTokens(end.message)) }, where);
     return end.exitCode;
   }
 }

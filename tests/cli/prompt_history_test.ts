@@ -84,3 +84,10 @@ historyTest("where no history can be kept, there is none, and no error", (folder
   history.add("get a");
   assertEquals(history.lines, []);
 });
+
+historyTest("a line with a token is not kept, wherever the token stands", (folder) => {
+  const [path, token] = [`${folder}/history`, `drafty_${"Ab".repeat(21)}c`];
+  const history = new PromptHistory(path);
+  for (const line of [token, `get a --token-file ${token}`, "get drafty_a"]) history.add(line);
+  assertEquals(Deno.readTextFileSync(path), "get drafty_a\n");
+});

@@ -96,6 +96,13 @@ GET motto`;
   assertEquals(server.connectionCount, 1);
 });
 
+promptTest("an error does not repeat a token that is given in the place of a command", async (server) => {
+  for (const args of [[], ["--json"]]) {
+    const { out, err } = await piped(server, `drafty_${"Ab".repeat(21)}c\n`, ...args);
+    assertStringIncludes(out + err, "unknown client command (a token);");
+  }
+});
+
 /** What is typed, and what comes out: the first failure counts, and an answer "no" only where there is none. */
 const ENDS: readonly (readonly [lines: string[], exitCode: number, out: string, err: string])[] = [
   [["get none", "get colour"], 1, "green\n", "no such key: none\n"],
