@@ -8,7 +8,7 @@ import { askingOf } from "./client_asking.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { jsonLine } from "./json.ts";
-import { sizeOf } from "./render.ts";
+import { printable, sizeOf } from "./render.ts";
 import { storeOf } from "./store_access.ts";
 import { table } from "./table.ts";
 
@@ -33,7 +33,9 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
         data_bytes: sizeBytes,
       }))));
     } else {
-      const rows = databases.map(({ space, pairCount, sizeBytes }) => [space, pairCount, sizeOf(sizeBytes)]);
+      const rows = databases.map((
+        { space, pairCount, sizeBytes },
+      ) => [printable(space), pairCount, sizeOf(sizeBytes)]);
       io.out(rows.length === 0 ? "no databases\n" : table(["name", "keys", "data"], rows, io));
     }
     return EXIT_CODES.done;

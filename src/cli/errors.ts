@@ -14,6 +14,7 @@ import type { ReplicaErrorCode } from "../replica/mod.ts";
 import type { StorageErrorCode } from "../storage/errors.ts";
 import { hintOf } from "./hints.ts";
 import { jsonLine } from "./json.ts";
+import { printable } from "./render.ts";
 
 /** The exit codes of all commands. `docs/operations.md` has the same table, and a test compares them. */
 export const EXIT_CODES = {
@@ -187,7 +188,8 @@ export interface ErrorEnd {
 /** The message for an error, with a hint and the exit code. */
 export function endOfError(error: unknown): ErrorEnd {
   const message = error instanceof Error ? error.message : String(error);
-  const line = message.replaceAll(/\s*\n\s*/g, " ");
+  // Errors quote files, and names that other clients have chosen.
+  const line = printable(message.replaceAll(/\s*\n\s*/g, " "));
   if (error instanceof DraftyError && isKnown(error.code)) {
     // A command gives its hint itself, and its error lacks the fields that a hint is made of.
     const hint = error instanceof CommandError ? undefined : hintOf(error);

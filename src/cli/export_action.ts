@@ -13,6 +13,7 @@ import { EXIT_CODES, suggestion, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
 import { pairJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
+import { printable } from "./render.ts";
 import { callsOf, ignoreForbidden, requireCluster, storeOf } from "./store_access.ts";
 import { openOutput, type TextOutput } from "./text_files.ts";
 import { spaceOf } from "./typed_keys.ts";
@@ -60,7 +61,8 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
   else io.err(`exported ${counted(total, "pair")}, ${momentOf(headers.map(({ version }) => version))}\n`);
   // People who keep their data in Deno KV would believe that they have a backup.
   if (!isJson && leftOut.length > 0) {
-    io.err(`these are the plain keys only; --everything also exports the databases: ${leftOut.join(", ")}\n`);
+    const names = printable(leftOut.join(", "));
+    io.err(`these are the plain keys only; --everything also exports the databases: ${names}\n`);
   }
   return EXIT_CODES.done;
 }

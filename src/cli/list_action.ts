@@ -7,6 +7,8 @@ import type { Entry, Selector } from "../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import { JsonArray, jsonLine } from "./json.ts";
+import { printable } from "./render.ts";
+import { shellWord } from "./shell_quoting.ts";
 import { ignoreForbidden, storeOf } from "./store_access.ts";
 import { jsonOfKey, keyText, spaceOf, typedKeys } from "./typed_keys.ts";
 import { valueJson, valueLine } from "./typed_values.ts";
@@ -83,9 +85,8 @@ export async function tellOtherKeys(context: ActionContext): Promise<void> {
   );
   if (filled.length === 0) return;
   const names = filled.map(({ space, pairCount }) => `${space} has ${pairCount}`).join(", ");
-  context.io.err(
-    `there are no plain keys; of the databases ${names}: drafty client list --db ${filled[0]?.space}\n`,
-  );
+  const advice = `drafty client list --db ${shellWord(filled[0]?.space ?? "")}`;
+  context.io.err(`${printable(`there are no plain keys; of the databases ${names}: ${advice}`)}\n`);
 }
 
 function entryJson(space: string, entry: Entry, isKeysOnly: boolean): Record<string, unknown> {

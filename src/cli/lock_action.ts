@@ -6,6 +6,7 @@
 import { type Lock, LockBusyError } from "../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
+import { printable } from "./render.ts";
 import { RunningProgram } from "./running_program.ts";
 import type { CommandLine } from "./self.ts";
 import { SignalRelay } from "./signal_relay.ts";
@@ -37,7 +38,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
     });
     if (holder !== undefined) {
-      io.err(`waits for ${name}: ${holder.value} has it, with token ${holder.token}\n`);
+      io.err(`waits for ${name}: ${printable(holder.value)} has it, with token ${holder.token}\n`);
     }
     const held = await store.lock(name, {
       signal: signals.asked,

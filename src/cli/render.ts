@@ -23,6 +23,11 @@ export function lineOf(bytes: Uint8Array): string {
   return line;
 }
 
+/** A text that others have chosen, for a sentence: it cannot move the cursor. Backslashes stay, as advice has them. */
+export function printable(text: string): string {
+  return text.replaceAll(UNPRINTABLE, (character) => character === "\\" ? character : escaped(character));
+}
+
 /** Reverses {@linkcode lineOf}. Undefined if a backslash begins no valid escape. */
 export function bytesOfLine(line: string): Uint8Array | undefined {
   const parts = line.match(/\\x[0-9a-fA-F]{2}|\\[\\ntr]|[^\\]+/g) ?? [];

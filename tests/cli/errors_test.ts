@@ -117,3 +117,8 @@ Deno.test({
     assertEquals(documented.sort(), known.sort());
   },
 });
+
+Deno.test("an error that quotes a file or stored data cannot steer the terminal", () => {
+  const { message } = endOfError(new UsageError("line 1 is \x1b]0;é\x07\u009b\r; give \\xNN"));
+  assertEquals(message, "line 1 is \\x1b]0;é\\x07\\xc2\\x9b\\r; give \\xNN");
+});

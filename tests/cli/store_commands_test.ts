@@ -3,9 +3,10 @@ import { DatabaseSync } from "node:sqlite";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { linesOf } from "../../src/cli/lines.ts";
+import { storeOf } from "../../src/cli/store_access.ts";
 import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
 import { programCommand } from "../chaos/program.ts";
-import { permitted } from "./capture.ts";
+import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 
@@ -77,6 +78,20 @@ processTest("whoever finds no plain keys is told of those in databases", async (
     assertMatch(err, /no plain keys; of the databases default has 1: drafty client list --db default/);
   }
   await fixture.run("delete", '["user",1]');
+});
+
+processTest("names that other clients have chosen cannot steer the terminal", async (fixture) => {
+  const name = "x\x1b[2J";
+  const store = storeOf(fixture);
+  await store.database(name).put(["k"], "v");
+  await using _held = await store.lock("odd", { value: name });
+  const commands = [["list"], ["export", "-"], ["lock", "odd", "--wait", "100ms", "--", "true"]];
+  const texts = await Promise.all(commands.map(async (words) => (await fixture.run(...words)).err));
+  const config = `${fixture.folder}/cluster.toml`;
+  texts.push((await run("db", "list", "--config", config, "--timeout", "20s")).out);
+  await store.dropDatabase(name);
+  for (const text of texts) assert(text.includes("x\\x1b[2J") && !text.includes(name), JSON.stringify(text));
+  assertMatch(texts[0] ?? "", /--db 'x.*'\n/, "the advice is one word for a shell");
 });
 
 processTest("an export says what it leaves out, and an import what a file lacks", async (fixture) => {
