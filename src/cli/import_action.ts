@@ -10,6 +10,7 @@ import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
+import { IoError } from "./io.ts";
 import { jsonLine } from "./json.ts";
 import { linesOf } from "./lines.ts";
 import { type JsonObject, keyOfJson, lifetimeOfJson, objectOf, valueOfJson } from "./pair_json.ts";
@@ -49,7 +50,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     }
     return await importLines(context, path, batch, progress);
   } catch (error) {
-    if (error instanceof ClientError) tellUnfinished();
+    if (error instanceof ClientError || error instanceof IoError) tellUnfinished();
     throw error;
   }
 }

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { linesOf } from "../../src/cli/lines.ts";
 import { storeOf } from "../../src/cli/store_access.ts";
-import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
+import { DraftyClient, encodeTupleKey, encodeV8 } from "../../src/client/mod.ts";
 import { programCommand } from "../chaos/program.ts";
 import { permitted, run } from "./capture.ts";
 
@@ -194,6 +194,26 @@ processTest("an import takes a file of Deno KV, with encodings and expiry", asyn
     { db: "old", key: ["c"], value: { hex: "ff" } },
   ]);
 });
+
+processTest(
+  "an import says that it has written something if a file of Deno KV is damaged",
+  async (fixture) => {
+    const file = `${fixture.folder}/damaged.sqlite`;
+    {
+      using tables = new DatabaseSync(file);
+      tables.exec("create table kv (k blob primary key, v blob, v_encoding integer, expiration_ms integer)");
+      // Two of these values do not fit into one write, and the last one has no encoding.
+      const insert = tables.prepare("insert into kv values (?, ?, ?, -1)");
+      for (const [i, encoding] of [3, 3, 0].entries()) {
+        insert.run(encodeTupleKey([i]), new Uint8Array(600_000), encoding);
+      }
+    }
+    const { code, err } = await fixture.run("import", file, "--db", "damaged");
+    await storeOf(fixture).dropDatabase("damaged");
+    assertEquals(code, 6);
+    assertMatch(err, /the import ends after 1 pair or a few more; they stay/);
+  },
+);
 
 processTest("an import leaves the SQLite file of another program as it is", async (fixture) => {
   const file = `${fixture.folder}/other.sqlite`;
