@@ -375,3 +375,8 @@ storeTest("close() ends a long answer for which no page has come", async (_clien
   };
   await assertRejects(() => reader.answers("all").next(), ClientClosedError);
 });
+
+storeTest("a check for a version of zeros fails, and does not ask for an absent key", async (client) => {
+  const { ok } = await client.atomic().check("absent", "0".repeat(20)).set("absent", "x").commit();
+  assertEquals(ok, false);
+});

@@ -8,10 +8,10 @@ import {
   type AtomicResult,
   type Check,
   type Mutation,
-  versionOf,
   versionstampOf,
 } from "../../../packraft/mod.ts";
 import { decodeV8Number } from "../../encodings/mod.ts";
+import { versionToCheck } from "../store/atomic_operation.ts";
 import type { WriteResult } from "../store/mod.ts";
 import { encodedOf, keyBytesOf } from "./entries.ts";
 import { checkCounts, checkWrite } from "./limits.ts";
@@ -154,7 +154,7 @@ export class AtomicOperation {
 function checkOf({ key, versionstamp }: AtomicCheck): Check {
   const isAbsent = versionstamp === null || versionstamp === undefined;
   if (!isAbsent && !/^[0-9a-f]{20}$/i.test(versionstamp)) throw new TypeError("Invalid check");
-  return { key: keyBytesOf(key), version: isAbsent ? 0 : versionOf(versionstamp.toLowerCase()) };
+  return { key: keyBytesOf(key), version: versionToCheck(isAbsent ? null : versionstamp.toLowerCase()) };
 }
 
 function mutationOf({ kind, key, value, expireIn }: Planned): Mutation {

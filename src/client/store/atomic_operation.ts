@@ -90,7 +90,7 @@ export class AtomicOperation {
     }
     this.#checks.push({
       key: keyBytes(this.#space, key),
-      version: version === null ? 0 : versionOf(version),
+      version: versionToCheck(version),
     });
     this.#checkedKeys.push(key);
     return this;
@@ -184,4 +184,9 @@ export class AtomicOperation {
     this.#mutations.push({ ...PLAIN_MUTATION, ...mutation });
     return this;
   }
+}
+
+/** What a check sends. To the store 0 means an absent key. So zeros, which no pair has, become a version that none has. */
+export function versionToCheck(versionstamp: string | null): number {
+  return versionstamp === null ? 0 : versionOf(versionstamp) || Number.MAX_SAFE_INTEGER;
 }

@@ -52,6 +52,7 @@ export const MISTAKES: readonly ((kv: Deno.Kv) => unknown)[] = [
   (kv) => kv.list({ prefix: ["a"] }).cursor,
   (kv) => kv.watch(Array(11).fill(["a"])),
   (kv) => kv.atomic().check({ key: ["a"], versionstamp: "xx" }).commit(),
+  (kv) => kv.atomic().check({ key: ["absent"], versionstamp: "0".repeat(20) }).commit(),
   async (kv) => {
     // The check is of the entry as it was then.
     const entry: Untyped = await kv.get(["checked"]);
