@@ -66,6 +66,8 @@ export class AtomicOperation {
     for (const mutation of mutations) {
       const { type, key } = mutation;
       const given = mutation as { readonly value?: unknown; readonly expireIn?: unknown };
+      // Deno ignores it for a sum. The store would not, and the counter would vanish.
+      const expireIn = type === "set" ? given.expireIn : undefined;
       switch (type) {
         case "delete":
           if (given.value) throw new TypeError("Invalid mutation 'delete' with value");
@@ -78,7 +80,7 @@ export class AtomicOperation {
           if (!Object.hasOwn(mutation, "value")) {
             throw new TypeError(`Invalid mutation '${type}' without value`);
           }
-          this.#plan(type, key, given.value, typeof given.expireIn === "number" ? given.expireIn : undefined);
+          this.#plan(type, key, given.value, typeof expireIn === "number" ? expireIn : undefined);
           break;
         default:
           throw new TypeError("Invalid mutation type");

@@ -2,7 +2,7 @@
  * `openKv` beside `Deno.openKv`: what the manual shows gives the same, and so does what is wrong.
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
+import { connect, ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
 import { errorResponse } from "../fake_server.ts";
 import { StoreCluster } from "../store_cluster.ts";
@@ -124,3 +124,11 @@ kvTest(
     await assertRejects(() => openKv(cluster.addresses, { database: "" }), RequestError, "has 0 B");
   },
 );
+
+kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
+  const sum = { type: "sum", key: ["a"], value: new KvU64(1n), expireIn: 3_600_000 } as const;
+  await kv.atomic().mutate(sum).commit();
+  await using client = await connect(cluster.addresses);
+  const entry = await client.database().get(["a"]);
+  assertEquals([entry?.key === undefined, entry?.ttlMs], [false, undefined]);
+});
