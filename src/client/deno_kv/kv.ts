@@ -6,7 +6,7 @@
 import type { Range } from "../../../packraft/mod.ts";
 import type { ReadResult, StoreCalls } from "../store/mod.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP, NO_QUEUES } from "./atomic_operation.ts";
-import { entryMaybeOf, rangeOf } from "./entries.ts";
+import { entryMaybeOf, keyBytesOf, rangeOf } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import type {
@@ -93,6 +93,8 @@ export class Kv implements Disposable {
   ): ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     this.#checkOpen();
     checkWatchedKeys(keys.length);
+    // Before the copy, which would make a key of the letters of a text.
+    for (const key of keys) checkReadKey(keyBytesOf(key));
     return watchEntries(this.#calls, {
       space: this.#space,
       keys: keys.map((key) => [...key]),

@@ -1,7 +1,7 @@
 /**
  * `openKv` beside `Deno.openKv`: what the manual shows gives the same, and so does what is wrong.
  */
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { connect, ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
 import { errorResponse } from "../fake_server.ts";
@@ -131,4 +131,9 @@ kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
   await using client = await connect(cluster.addresses);
   const entry = await client.database().get(["a"]);
   assertEquals([entry?.key === undefined, entry?.ttlMs], [false, undefined]);
+});
+
+kvTest("a watch of one key without the list around it is refused", (kv) => {
+  assertThrows(() => kv.watch(["users", "ada"] as never), TypeError, "key must be an array");
+  return Promise.resolve();
 });

@@ -51,6 +51,7 @@ export const MISTAKES: readonly ((kv: Deno.Kv) => unknown)[] = [
   (kv) => kv.list({ start: ["a", 2], end: ["a", 5] }, { cursor: "_w==", reverse: true }).next(),
   (kv) => kv.list({ prefix: ["a"] }).cursor,
   (kv) => kv.watch(Array(11).fill(["a"])),
+  (kv) => kv.watch([["x".repeat(2_100)]]),
   (kv) => kv.atomic().check({ key: ["a"], versionstamp: "xx" }).commit(),
   (kv) => kv.atomic().check({ key: ["absent"], versionstamp: "0".repeat(20) }).commit(),
   async (kv) => {
