@@ -121,3 +121,28 @@ Deno.test("a watch that is ended before it has begun gets an answer after which 
   door.clock.pass(5_000);
   assertEquals((await answer).status, 503);
 });
+
+Deno.test("a new watch does not begin with a read that is older than itself", async () => {
+  const door = new Door();
+  const { store } = door;
+  // As at a follower that lags: the news of a write, and the answer to a read from before it, are still on their way.
+  const arrived = Promise.withResolvers<void>();
+  const [read, watch] = [store.read.bind(store), store.watch.bind(store)];
+  store.read = (question) => read(question).then((ranges) => arrived.promise.then(() => ranges));
+  store.watch = async function* (space, keys, signal) {
+    for await (const _ of watch(space, keys, signal)) {
+      yield;
+      await new Promise((resolve) => signal.addEventListener("abort", resolve));
+    }
+  };
+  const first = await watching(door);
+  const old = first.next();
+  await settled();
+  await door.send("/kv/atomic_write", SET_A);
+  const second = await watching(door);
+  const frame = second.next();
+  await settled();
+  arrived.resolve();
+  assertEquals([versionIn(await old), versionIn(await frame)], [0, 1]);
+  await Promise.all([first.cancel(), second.cancel()]);
+});

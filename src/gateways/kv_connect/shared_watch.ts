@@ -53,6 +53,8 @@ export class SharedWatch {
 
   /** Calls `tell` after each change, and at the end of the watch. The returned function stops that. */
   join(tell: () => void): () => void {
+    // The present read may be older than a write that this client has seen, and whose news has not come yet.
+    this.#reading = undefined;
     this.#watchers.add(tell);
     return () => {
       this.#watchers.delete(tell);
