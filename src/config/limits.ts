@@ -62,7 +62,7 @@ export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {
   new_connections: { name: "newConnections", usual: 256, min: 8, max: MAX_CONNECTIONS },
   frame_timeout_ms: { name: "frameTimeoutMs", usual: 5_000, min: 100, max: 600_000, what: MILLISECONDS },
   idle_timeout_ms: { name: "idleTimeoutMs", usual: 60_000, min: 1_000, max: 86_400_000, what: MILLISECONDS },
-  // The protocol allows no more, and with less than this a client could not put the longest value.
+  // The protocol allows no more, and the least is enough for puts that share a frame. Long values need more.
   frame_bytes: { name: "frameBytes", usual: 4 * MIB, min: 64 * 1024, max: 4 * MIB, what: BYTES },
   requests_in_flight: { name: "requestsInFlight", usual: 4_096, min: 1, max: 65_536 },
   long_answers: { name: "longAnswers", usual: 64, min: 1, max: 4_096 },

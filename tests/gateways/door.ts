@@ -49,13 +49,13 @@ export class Door {
   readonly watchersGone = Promise.withResolvers<void>();
 
   /** @param access who may use it; by default everybody on this machine */
-  constructor(readonly access = new AccessPolicy()) {
+  constructor(readonly access = new AccessPolicy(), limits = DEFAULT_LIMITS) {
     this.gateway = new KvConnectGateway({
       callers: new Callers(access),
       storeFor: () => this.store,
       databaseId: DATABASE_ID,
       shares: memorySharesOf(undefined, 0),
-      limits: DEFAULT_LIMITS,
+      limits,
       clock: this.clock,
     });
   }
