@@ -215,15 +215,17 @@ function findableHostOf(table: Table): string {
 
 function hostOf(table: Table, key: "host" | "listen"): string {
   const host = table.text(key, MAX_HOST_BYTES);
-  if (/^[^:]+:\d+$/.test(host)) {
+  if (/^[^:]+(:\d+){1,2}$/.test(host)) {
     throw table.wrong(
       key,
       "has a port in it; give the host alone and the ports as peer_port and client_port",
     );
   }
   const isName = /^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(host);
-  const isIpv6 = /^[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*$/.test(host);
-  const isBadIpv4 = /^\d+(\.\d+){3,}$/.test(host) && !/^((25[0-5]|(2[0-4]|1?\d)?\d)(\.|$)){4}$/.test(host);
+  const isIpv6 = /^[0-9A-Fa-f:.]+$/.test(host) && URL.canParse(`http://[${host}]`);
+  // Systems fill in what is left out: 192.168.1 would be the machine 192.168.0.1.
+  const isBadIpv4 = /^[\d.]+$/.test(host) && !isAnyAddress(host) &&
+    !/^((25[0-5]|(2[0-4]|1?\d)?\d)(\.|$)){4}$/.test(host);
   if ((!isName && !isIpv6) || isBadIpv4) {
     throw table.wrong(
       key,

@@ -390,3 +390,14 @@ Deno.test("what only looks like an address, or like a home directory, is refused
   refuse(`[storage]\ndirectory = "~/data"\n${NODE_1}`, "only a shell understands");
   refuse(`[cluster]\nid${".a".repeat(50_000)} = 1\n${NODE_1}`, "is not text");
 });
+
+Deno.test("a host is not an address with a part left out, nor one with the ports of a member", () => {
+  const parse = (host: string) => parseClusterConfig(NODE_1.replace("127.0.0.1", host), "f");
+  for (const host of ["192.168.1", "10..0.1", "8001", "1:2:3:4", "1::2::3"]) {
+    assertThrows(() => parse(host), ConfigError, "is no host name or IP address");
+  }
+  for (const host of ["10.0.0.1:8001:9001", "db:8001:9001", "node1:8001:9001"]) {
+    assertThrows(() => parse(host), ConfigError, "has a port in it");
+  }
+  for (const host of ["1::2", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "1a", "10.example"]) parse(host);
+});
