@@ -30,7 +30,9 @@ export class Table {
       // By its letters alone, "port" is closer to "host" than to "peer_port".
       const longer = known.filter((name) => key.length > 2 && name.includes(key));
       const near = longer.length > 0 ? choiceOf(longer) : closest(key, known);
-      const hint = longer.length > 0 || distance(key, near) <= Math.max(2, key.length / 2)
+      const isNear = longer.length > 0 || distance(key, near) <= Math.max(2, key.length / 2);
+      // Who writes "secure" does not mean "insecure".
+      const hint = isNear && near !== `in${key}`
         ? `did you mean ${near}?`
         : `known here: ${known.join(", ")}`;
       throw this.#error(this.#pathOf(key), `${this.#pathOf(key)} is not a known ${kind}; ${hint}`);

@@ -401,3 +401,8 @@ Deno.test("a host is not an address with a part left out, nor one with the ports
   }
   for (const host of ["1::2", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "1a", "10.example"]) parse(host);
 });
+
+Deno.test("who writes secure = true is not advised to write the opposite", () => {
+  const parse = () => parseClusterConfig(`[cluster]\nsecure = true\n${NODE_1}`, "f");
+  assertThrows(parse, ConfigError, "cluster.secure is not a known key; known here: ");
+});
