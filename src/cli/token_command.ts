@@ -146,9 +146,9 @@ class TokenFile {
       ? [source, Deno.readTextFileSync(source)]
       : [DEFAULT_CONFIG_PATH, DEFAULT_CLUSTER_TOML];
     const line = `tokens = ${JSON.stringify(this.path)}\n`;
-    const header = /^\s*\[access\][^\n]*\n/m;
+    const header = /^\s*\[\s*["']?access["']?\s*\][^\n]*\n?/m;
     const changed = header.test(text)
-      ? text.replace(header, (found) => found + line)
+      ? text.replace(header, (found) => (found.endsWith("\n") ? found : `${found}\n`) + line)
       : `${text.trimEnd()}\n\n[access]\n${line}`;
     Deno.writeTextFileSync(path, changed);
     return path;

@@ -109,3 +109,12 @@ tokenTest("a token in the place of its name or its file is not printed", async (
     assertStringIncludes(err, "a token was given in the place of");
   }
 });
+
+tokenTest("drafty token add finds the table [access] however it is written", async (folder, config) => {
+  const node = '[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2\n';
+  for (const [number, table] of ["[access]", "[ access ]\n", '["access"]\n'].entries()) {
+    Deno.writeTextFileSync(config, node + table);
+    await run("token", "add", `shop${number}`, "--role", "write", "--config", config);
+    assertEquals(loadClusterConfig(config).tokensFile, `${folder}/tokens.toml`);
+  }
+});
