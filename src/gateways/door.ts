@@ -84,7 +84,7 @@ export async function openDoor(
   const databases = plan.hasDatabases
     ? new KvConnectGateway({
       callers,
-      storeFor: (token) => new ClusterStore(own.address, platform, token),
+      storeFor: (token) => new ClusterStore(own.address, platform, token, limits),
       databaseId: await databaseIdOf(clusterId),
       shares: memorySharesOf(limits.memoryBytes, machineBytes()),
       limits,

@@ -4,6 +4,7 @@
  * @module
  */
 import { assertEquals, assertInstanceOf } from "@std/assert";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { ClusterStore } from "../../src/gateways/kv_connect/cluster_store.ts";
 import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
 import { FakeTime } from "../client/fake_time.ts";
@@ -33,4 +34,23 @@ Deno.test("reads that wait for their turn give up after 20 s, as the first ones 
   assertEquals(errors.length, 40);
   for (const error of errors) assertInstanceOf(error, NotDoneError);
   store.close();
+});
+
+Deno.test("a connection gets no more watches than the limits of the node let it have", async () => {
+  for (const lowered of [{ subscriptions: 2 }, { requestsInFlight: 3 }]) {
+    const time = new FakeTime();
+    let connectionCount = 0;
+    time.connect = () => new Promise<never>(() => connectionCount++);
+    const store = new ClusterStore({ host: "node", port: 1 }, time, undefined, {
+      ...DEFAULT_LIMITS,
+      ...lowered,
+    });
+    const { signal } = new AbortController();
+    const watches = [1, 2, 3, 4, 5].map((key) => store.watch("default", [Uint8Array.of(key)], signal).next());
+    const ended = Promise.allSettled(watches);
+    await time.pass(1);
+    assertEquals(connectionCount, 3);
+    store.close();
+    await ended;
+  }
 });

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type Atomic, MAX_RANGES, MAX_SUBSCRIPTIONS, type Read } from "../../../packraft/mod.ts";
+import { type Atomic, MAX_RANGES, type Read } from "../../../packraft/mod.ts";
 import {
   ClientError,
   type ClientPlatform,
@@ -18,6 +18,7 @@ import {
   UnauthenticatedError,
 } from "../../client/mod.ts";
 import { StoreCalls } from "../../client/store/mod.ts";
+import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
 import { Refusal } from "../http/mod.ts";
 import { Gathering } from "./gathering.ts";
 import { JoinedReads } from "./joined_reads.ts";
@@ -45,6 +46,7 @@ export class ClusterStore implements ConnectStore {
   readonly #token: string | undefined;
   readonly #calls: StoreCalls;
   readonly #forWatches: WatchConnection[] = [];
+  readonly #watchesPerConnection: number;
   readonly #shortReads = new TaskQueue(SHORT_READ_ENTRIES);
   readonly #lists = new TaskQueue(LIST_ENTRIES);
   readonly #reads: Gathering;
@@ -54,8 +56,16 @@ export class ClusterStore implements ConnectStore {
   /**
    * @param node the node that serves the reads and knows the leader
    * @param token whose store it is, if the cluster wants to know
+   * @param limits those of the node
    */
-  constructor(node: ServerAddress, platform: ClientPlatform, token?: string) {
+  constructor(
+    node: ServerAddress,
+    platform: ClientPlatform,
+    token?: string,
+    limits: Limits = DEFAULT_LIMITS,
+  ) {
+    // A watch is a request in flight for as long as it lasts. The request that ends one needs room too.
+    this.#watchesPerConnection = Math.min(limits.subscriptions, limits.requestsInFlight - 1) || 1;
     this.#token = token;
     this.#node = node;
     this.#platform = platform;
@@ -115,7 +125,7 @@ export class ClusterStore implements ConnectStore {
   }
 
   #connectionForWatch(): WatchConnection {
-    const known = this.#forWatches.find(({ count }) => count < MAX_SUBSCRIPTIONS);
+    const known = this.#forWatches.find(({ count }) => count < this.#watchesPerConnection);
     if (known !== undefined) return known;
     const connection = { calls: this.#newCalls(), count: 0 };
     this.#forWatches.push(connection);
