@@ -168,15 +168,8 @@ export function frameBytes(
 export function decodeFrame(bytes: Uint8Array, start: number, end: number): Packet {
   const kind = KIND_BY_NUMBER[bytes[start + TYPE_OFFSET] ?? 0];
   if (kind === undefined) throw new PackraftError("unknownType", "message type is not known");
-  const expected = wordAt(bytes, start + CRC_OFFSET);
   const body = start + FRAME_HEADER_BYTES;
-  const actual = crc32(bytes, crc32(bytes, 0, start + VERSION_OFFSET, start + CRC_OFFSET), body, end);
-  if (expected !== actual) {
-    throw new PackraftError(
-      "badChecksum",
-      `checksum is 0x${wordHex(actual)}, the frame says 0x${wordHex(expected)}`,
-    );
-  }
+  checkChecksum(bytes, start, crc32(bytes, headerChecksumOf(bytes, start), body, end));
   const reader = new ByteReader(bytes, body, end);
   let envelope = kind.envelope.read(reader);
   if (bytes[start + LOW_FLAGS_OFFSET] === HAS_HEADERS) {
@@ -188,6 +181,21 @@ export function decodeFrame(bytes: Uint8Array, start: number, end: number): Pack
   }
   // The family, the envelope and the message of one kind belong together, which its type cannot say.
   return { family: kind.family, envelope, message } as Packet;
+}
+
+/** The checksum of the header that begins at `start`. That of the body goes on from it. */
+export function headerChecksumOf(bytes: Uint8Array, start: number): number {
+  return crc32(bytes, 0, start + VERSION_OFFSET, start + CRC_OFFSET);
+}
+
+/** Throws unless the header that begins at `start` has this checksum. */
+export function checkChecksum(bytes: Uint8Array, start: number, actual: number): void {
+  const expected = wordAt(bytes, start + CRC_OFFSET);
+  if (expected === actual) return;
+  throw new PackraftError(
+    "badChecksum",
+    `checksum is 0x${wordHex(actual)}, the frame says 0x${wordHex(expected)}`,
+  );
 }
 
 function checkVersion(version: number | undefined): void {

@@ -14,11 +14,17 @@ import { Fifo } from "./fifo.ts";
 import { checkHeaderStart, decodeFrame, FRAME_HEADER_BYTES, frameBytes } from "./frame.ts";
 import { MAX_FRAME_BYTES } from "./limits.ts";
 import type { Packet } from "./messages.ts";
+import { SkippedFrame } from "./skipped_frame.ts";
 
 /** What a reader accepts, and how it hands it on. */
 export interface PacketReaderOptions {
   /** The longest frame to accept, header included; by default the protocol's limit. */
   readonly maxFrameBytes?: number;
+  /**
+   * For a reader of requests. With it, a frame that only exceeds `maxFrameBytes`, and not the protocol's limit, is no
+   * error. It is passed over and not kept, and `next` calls this at its end.
+   */
+  readonly onTooLong?: (transactionId: string, frameBytes: number) => void;
   /** The families of messages that this end accepts; by default all. */
   readonly families?: readonly Packet["family"][];
   /**
@@ -53,6 +59,9 @@ const CLOSED = new PackraftError("truncated", "the reader was closed");
  */
 export class PacketReader {
   readonly #maxFrameBytes: number;
+  /** A header that announces more is an error. */
+  readonly #maxAnnouncedBytes: number;
+  readonly #onTooLong: PacketReaderOptions["onTooLong"];
   readonly #families: readonly Packet["family"][];
   /** Holds the copies of packets that need memory of their own. */
   readonly #arena: ByteArena | undefined;
@@ -65,11 +74,15 @@ export class PacketReader {
   #partialBytes = 0;
   /** The length of the frame in `#partial`; 0 until its header is whole and has been checked. */
   #wholeBytes = 0;
+  /** Set if that frame is too long. Then `#partial` keeps its header only. */
+  #skipped: SkippedFrame | undefined;
   #failure: PackraftError | undefined;
 
   /** A reader for one connection. */
   constructor(options: PacketReaderOptions = {}) {
     this.#maxFrameBytes = options.maxFrameBytes ?? MAX_FRAME_BYTES;
+    this.#onTooLong = options.onTooLong;
+    this.#maxAnnouncedBytes = options.onTooLong === undefined ? this.#maxFrameBytes : MAX_FRAME_BYTES;
     this.#families = options.families ?? ALL_FAMILIES;
     if (options.copiesPackets === true) this.#arena = new ByteArena(SHARED_BYTES);
   }
@@ -127,8 +140,8 @@ export class PacketReader {
   #readWhole(piece: Uint8Array): Packet | undefined {
     const start = this.#offset;
     if (piece.length - start < FRAME_HEADER_BYTES) return undefined;
-    const end = start + frameBytes(piece, start, this.#maxFrameBytes, this.#families);
-    if (end > piece.length) return undefined;
+    const end = start + frameBytes(piece, start, this.#maxAnnouncedBytes, this.#families);
+    if (end > piece.length || end - start > this.#maxFrameBytes) return undefined;
     this.#use(piece, end - start);
     if (this.#arena === undefined) return decodeFrame(piece, start, end);
     return decodeFrame(this.#arena.copy(piece.subarray(start, end)), 0, end - start);
@@ -136,6 +149,7 @@ export class PacketReader {
 
   /** Adds what the piece has of the partial frame: first the header, then the rest. Decodes it once it is whole. */
   #gather(piece: Uint8Array): Packet | undefined {
+    if (this.#wholeBytes > this.#maxFrameBytes) return void this.#skip(piece);
     const upTo = this.#wholeBytes || FRAME_HEADER_BYTES;
     const count = Math.min(upTo - this.#partialBytes, piece.length - this.#offset);
     this.#reserve(this.#partialBytes + count, upTo);
@@ -144,7 +158,7 @@ export class PacketReader {
     this.#use(piece, count);
     if (this.#wholeBytes === 0) {
       if (this.#partialBytes < FRAME_HEADER_BYTES) checkHeaderStart(this.#partial, this.#partialBytes);
-      else this.#wholeBytes = frameBytes(this.#partial, 0, this.#maxFrameBytes, this.#families);
+      else this.#wholeBytes = frameBytes(this.#partial, 0, this.#maxAnnouncedBytes, this.#families);
     }
     // A body has at least one byte, so a header alone is never a whole frame.
     if (this.#partialBytes !== this.#wholeBytes) return undefined;
@@ -153,6 +167,18 @@ export class PacketReader {
     const frame = this.#partial.buffer.resizable ? this.#partial.slice(0, end) : this.#partial;
     this.#forgetPartial();
     return decodeFrame(frame, 0, end);
+  }
+
+  /** Passes over what the piece has of a frame that is too long. */
+  #skip(piece: Uint8Array): void {
+    const wholeBytes = this.#wholeBytes;
+    const skipped = this.#skipped ??= new SkippedFrame(this.#partial, wholeBytes);
+    const bytes = piece.subarray(this.#offset, this.#offset + skipped.leftBytes);
+    skipped.pass(bytes);
+    this.#use(piece, bytes.length);
+    if (skipped.leftBytes > 0) return;
+    this.#forgetPartial();
+    this.#onTooLong?.(skipped.transactionId(), wholeBytes);
   }
 
   /** Counts bytes of the first unread piece as read. */
@@ -184,6 +210,7 @@ export class PacketReader {
     this.#partial = NO_BYTES;
     this.#partialBytes = 0;
     this.#wholeBytes = 0;
+    this.#skipped = undefined;
   }
 
   #die(error: PackraftError): void {

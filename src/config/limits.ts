@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { MAX_SUBSCRIPTIONS } from "../../packraft/mod.ts";
 import type { Table } from "./fields.ts";
 
 /** What connections can make one node hold and do. */
@@ -66,7 +67,7 @@ export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {
   frame_bytes: { name: "frameBytes", usual: 4 * MIB, min: 64 * 1024, max: 4 * MIB, what: BYTES },
   requests_in_flight: { name: "requestsInFlight", usual: 4_096, min: 1, max: 65_536 },
   long_answers: { name: "longAnswers", usual: 64, min: 1, max: 4_096 },
-  subscriptions: { name: "subscriptions", usual: 1_000, min: 1, max: 1_000 },
+  subscriptions: { name: "subscriptions", usual: MAX_SUBSCRIPTIONS, min: 1, max: MAX_SUBSCRIPTIONS },
 };
 
 /** The limits of a node whose configuration says nothing of them. */

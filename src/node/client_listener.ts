@@ -8,7 +8,6 @@ import {
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
-  type PackraftError,
   pairBytesOf,
 } from "../../packraft/mod.ts";
 import { type AccessPolicy, OWN_PROCESS, type PairsOfLease } from "../access/mod.ts";
@@ -21,7 +20,6 @@ import { AnswerBuffers } from "./answer_buffers.ts";
 import { ByteRoom, RoomPart } from "./byte_room.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
 import {
-  badRequest,
   clusterRefusalOf,
   encryptionRefusalOf,
   noRoomFor,
@@ -321,7 +319,7 @@ export class ClientListener {
   }
 
   #serve(stream: ByteStream): void {
-    const { luids, timers, limits } = this.#options;
+    const { luids, timers, limits, trouble } = this.#options;
     const client = new ClientConnection(
       luids.next("client-connection"),
       stream,
@@ -336,7 +334,8 @@ export class ClientListener {
       handle: (message, transactionId) => this.#handle(client, message, transactionId),
       // In a later step: the caller that makes room is in the middle of a turn.
       whenRoom: (run) => this.#whenRoomForMore(client, () => timers.soon(run)),
-      refuse: (error) => this.#refuse(client, error),
+      refuse: (transactionId, refusal) => this.#refuse(client, transactionId, refusal),
+      broken: ({ code, message }) => trouble.say(`client ${code}`, `${client.luid}: closed, ${message}`),
       ended: () => this.#table.delete(client),
     }).begin();
     this.#table.add(client);
@@ -421,12 +420,9 @@ export class ClientListener {
     this.#pending.whenRoom(() => this.#whenRoomForMore(client, run));
   }
 
-  /** Closes a connection whose bytes are no packet. If the client has spoken packraft before, it is told why. */
-  #refuse(client: ClientConnection, error: PackraftError): void {
-    this.#options.trouble.say(`client ${error.code}`, `${client.luid}: closed, ${error.message}`);
-    if (error.code === "badMagic") return;
+  #refuse(client: ClientConnection, transactionId: string, refusal: ClientResponse): void {
     client.expectAnswer();
-    this.#answer(client, "", [badRequest(error)]);
+    this.#answer(client, transactionId, [refusal]);
   }
 }
 

@@ -83,6 +83,13 @@ export function badRequest(error: PackraftError): ClientResponse {
   return refused("badRequest", message);
 }
 
+export function frameTooLong(frameBytes: number, maxFrameBytes: number): ClientResponse {
+  const message =
+    `the request has ${frameBytes} B, and limits.frame_bytes of this node is ${maxFrameBytes}; ` +
+    "send less at once, or raise that";
+  return refused("badRequest", message, "frameTooLong");
+}
+
 function refused(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
   return { type: "ErrorResponse", code, outcome: "notDone", retryAfterMs: 0, message, reason };
 }

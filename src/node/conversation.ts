@@ -3,8 +3,15 @@
  *
  * @module
  */
-import { type ClientRequest, type Packet, PacketReader, type PackraftError } from "../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  type Packet,
+  PacketReader,
+  type PackraftError,
+} from "../../packraft/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
+import { badRequest, frameTooLong } from "./client_refusals.ts";
 import { PacketIntake, type PacketUser, type SharedReading } from "./packet_intake.ts";
 import type { StreamUser } from "./platform.ts";
 
@@ -12,7 +19,10 @@ interface ConversationUser {
   /** Takes a request. Returns whether the next one may follow at once. */
   handle(request: ClientRequest, transactionId: string): boolean;
   whenRoom(run: () => void): void;
-  refuse(error: PackraftError): void;
+  /** Answers bytes that became no request. */
+  refuse(transactionId: string, refusal: ClientResponse): void;
+  /** Hears why the connection is closed. */
+  broken(error: PackraftError): void;
   ended(): void;
 }
 
@@ -30,8 +40,12 @@ export class Conversation implements StreamUser, PacketUser {
   ) {
     this.#client = client;
     this.#user = user;
+    const onTooLong = (transactionId: string, frameBytes: number) => {
+      // No request has paused the reading, so refusals that nobody reads would pile up. The client asks again.
+      if (client.hasRoomForMore) user.refuse(transactionId, frameTooLong(frameBytes, maxFrameBytes));
+    };
     // The replica copies what it keeps of a request. So the next read may overwrite the request.
-    const reader = new PacketReader({ families: ["request"], maxFrameBytes });
+    const reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
     this.#intake = new PacketIntake(client.stream, reader, this, reading);
   }
 
@@ -72,7 +86,9 @@ export class Conversation implements StreamUser, PacketUser {
     this.#client.endSubscriptions();
     // A client that sends one request may close its sending side before the answer comes.
     if (error === undefined) return this.#client.whenAnswered(close);
-    this.#user.refuse(error);
+    this.#user.broken(error);
+    // A client that speaks packraft is told why.
+    if (error.code !== "badMagic") this.#user.refuse("", badRequest(error));
     this.#client.whenDrained(close);
   }
 }

@@ -49,13 +49,13 @@ export class Door {
   readonly watchersGone = Promise.withResolvers<void>();
 
   /** @param access who may use it; by default everybody on this machine */
-  constructor(readonly access = new AccessPolicy(), limits = DEFAULT_LIMITS) {
+  constructor(readonly access = new AccessPolicy()) {
     this.gateway = new KvConnectGateway({
       callers: new Callers(access),
       storeFor: () => this.store,
       databaseId: DATABASE_ID,
       shares: memorySharesOf(undefined, 0),
-      limits,
+      limits: DEFAULT_LIMITS,
       clock: this.clock,
     });
   }

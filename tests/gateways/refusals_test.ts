@@ -5,7 +5,6 @@
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import fc from "fast-check";
-import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { readMessageOf, writeMessageOf } from "../../src/gateways/kv_connect/hot_messages.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../src/gateways/kv_connect/mod.ts";
 import { accessWith, bytesOf, DATABASE_ID, Door, exchangeWith } from "./door.ts";
@@ -251,13 +250,4 @@ Deno.test("watches leave room for other calls on their connection, and a proxy m
   assertEquals((await oneMore(() => void open[0]?.body?.cancel())).status, 200);
   assertEquals((await watch({ "x-forwarded-for": "10.0.0.1" })).status, 200);
   door.gateway.close();
-});
-
-Deno.test("a write that is too long for limits.frame_bytes does not get to the shared connection", async () => {
-  const door = new Door(undefined, { ...DEFAULT_LIMITS, frameBytes: 65_536 });
-  const setOf1000Bytes = `12f707 0a03026100 12ed07 0ae807${"00".repeat(1_000)} 1003 1801`;
-  const { status, text } = await door.send("/kv/atomic_write", setOf1000Bytes.repeat(66));
-  assertEquals([status, door.store.written.length], [400, 0]);
-  assertMatch(text, /limits\.frame_bytes is 65536/);
-  assertEquals((await door.send("/kv/atomic_write", setOf1000Bytes.repeat(63))).status, 200);
 });

@@ -41,7 +41,7 @@ export interface KvConnectOptions extends VisitorsOptions {
   /** A UUID that is the same on every node of a cluster, for its whole life. */
   readonly databaseId: string;
   readonly shares: Pick<MemoryShares, "httpRequestBytes" | "httpAnswerBytes">;
-  readonly limits: Pick<Limits, "frameBytes" | "frameTimeoutMs" | "idleTimeoutMs">;
+  readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
   readonly metrics?: DatabaseMetrics;
   /** Hears of each request for which there was no room. Deno's client asks again for ever, so no call fails. */
   readonly onOverload?: (why: string) => void;
@@ -161,7 +161,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
       case "atomic_write": {
         const answer = await this.#answers.whileWriting(
           line,
-          () => answerWrite(store, space, body, countMore, this.#options.limits.frameBytes),
+          () => answerWrite(store, space, body, countMore),
         );
         return new Response(answer, { headers: MESSAGE_HEADERS });
       }

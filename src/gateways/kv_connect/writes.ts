@@ -25,9 +25,6 @@ import { checkedVersionOf } from "./versionstamps.ts";
 const EMPTY = new Uint8Array(0);
 /** What a decoded check or mutation takes, measured with a sum that has both bounds. In a body it may have 7 bytes. */
 const PART_BYTES = 640;
-/** A request to the leader is longer than the body by at most this much, and this much for each check or mutation. */
-const FRAME_EXTRA_BYTES = 256;
-const FRAME_EXTRA_PART_BYTES = 8;
 
 const KINDS: { readonly [type: number]: StoreMutation["kind"] | undefined } = {
   [MutationType.M_SET]: "set",
@@ -44,25 +41,14 @@ export async function answerWrite(
   space: string,
   body: Uint8Array,
   countMore: CountMore,
-  frameBytes: number,
 ): Promise<Uint8Array<ArrayBuffer>> {
   // The message has no name here: it would be kept while the write waits for a leader.
   const atomic = atomicOf(space, checkWrite(writeMessageOf(body) ?? decodedWrite(body)));
-  const partCount = atomic.checks.length + atomic.mutations.length;
-  checkFrame(body.length + FRAME_EXTRA_BYTES + partCount * FRAME_EXTRA_PART_BYTES, frameBytes);
   // The command for the leader is a copy of all keys and values.
-  countMore(body.length + partCount * PART_BYTES);
+  countMore(body.length + (atomic.checks.length + atomic.mutations.length) * PART_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "refused") throw refusalOf(result, atomic);
   return result.status === "done" ? doneOutputOf(version) : failedOutputOf(result);
-}
-
-/** The leader would close the connection at each attempt, and the writes of other clients are on it too. */
-function checkFrame(bytes: number, frameBytes: number): void {
-  if (bytes <= frameBytes) return;
-  throw badRequest(
-    `this write takes up to ${bytes} bytes, and limits.frame_bytes is ${frameBytes}; write less at once, or raise that`,
-  );
 }
 
 function failedOutputOf({ failed }: AtomicResult): Uint8Array<ArrayBuffer> {

@@ -1,0 +1,48 @@
+/** Requests that are longer than a reader takes, and not longer than the protocol allows. */
+import { assertEquals, assertLessOrEqual, assertThrows } from "@std/assert";
+import { concat } from "@std/bytes";
+import { encodePacket, MAX_FRAME_BYTES, PacketReader, PackraftError } from "../../packraft/mod.ts";
+
+function frameOf(transactionId: string, keyBytes: number): Uint8Array<ArrayBuffer> {
+  const message = { type: "GetRequest", key: new Uint8Array(keyBytes), mode: "leader" } as const;
+  return encodePacket({ family: "request", envelope: { transactionId }, message });
+}
+
+/** What a reader makes of these bytes, when they come in pieces of this size. */
+function read(bytes: Uint8Array, maxFrameBytes: number, pieceBytes = bytes.length): string[] {
+  const seen: string[] = [];
+  const reader = new PacketReader({
+    maxFrameBytes,
+    onTooLong: (transactionId, frameBytes) => seen.push(`${transactionId} has ${frameBytes} B`),
+  });
+  for (let at = 0; at < bytes.length; at += pieceBytes) {
+    reader.push(bytes.subarray(at, at + pieceBytes));
+    for (let packet = reader.next(); packet?.family === "request"; packet = reader.next()) {
+      seen.push(packet.envelope.transactionId);
+    }
+    assertLessOrEqual(reader.pendingBytes, maxFrameBytes);
+  }
+  reader.end();
+  return seen;
+}
+
+Deno.test("a frame that is too long is named and passed over, in whatever pieces it comes", () => {
+  const longestId = "x".repeat(64);
+  const [fitting, barely, long] = [frameOf("a", 1), frameOf("b", 2), frameOf(longestId, 200)];
+  const bytes = concat([fitting, barely, long, fitting]);
+  for (let pieceBytes = 1; pieceBytes <= bytes.length; pieceBytes++) {
+    assertEquals(
+      read(bytes, fitting.length, pieceBytes),
+      ["a", `b has ${barely.length} B`, `${longestId} has ${long.length} B`, "a"],
+    );
+  }
+});
+
+Deno.test("such a frame is an error if it is damaged, cut off, or longer than the protocol allows", () => {
+  const codeOf = (bytes: Uint8Array) => assertThrows(() => read(bytes, 100), PackraftError).code;
+  const frame = frameOf("1", 200);
+  assertEquals(codeOf(frame.with(17, "2".charCodeAt(0))), "badChecksum");
+  assertEquals(codeOf(frame.subarray(0, -1)), "truncated");
+  new DataView(frame.buffer).setUint32(8, MAX_FRAME_BYTES);
+  assertEquals(codeOf(frame), "badFrameLength");
+});
