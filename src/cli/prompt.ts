@@ -13,7 +13,7 @@ import { VERSION } from "../version.ts";
 import { type Arguments, isGiven } from "./arguments.ts";
 import { CLIENT_COMMANDS } from "./client_commands.ts";
 import { clientCommandNamed, refuseOthersOptions } from "./client_request.ts";
-import { endOfError, EXIT_CODES, UsageError } from "./errors.ts";
+import { CommandError, endOfError, EXIT_CODES, UsageError } from "./errors.ts";
 import { shownOn } from "./folding.ts";
 import { helpColumns, helpOfPrompt, helpOfRequest } from "./help.ts";
 import { type CliIo, ClosedPipe } from "./io.ts";
@@ -59,7 +59,14 @@ async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Pro
   let [count, failure, isNo] = [0, 0, false];
   for await (const line of linesOf(io.stream())) {
     count++;
-    const exitCode = await answer(line, session, io, isJson, `line ${count}: `);
+    const exitCode = await answer(line, session, io, isJson, `line ${count}: `).catch((error) => {
+      if (!(error instanceof ClosedPipe)) throw error;
+      // Other commands end quietly then. Here that would report writes as done which nobody has tried.
+      throw new CommandError(
+        "ioFailed",
+        `line ${count}: nobody reads the answers, so no later line is done; read them all, or send them to a file`,
+      );
+    });
     if (exitCode === undefined) break;
     if (exitCode === EXIT_CODES.no) isNo = true;
     else failure ||= exitCode;

@@ -4,6 +4,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
+import { ClosedPipe } from "../../src/cli/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { nameOf } from "../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler } from "../client/fake_server.ts";
@@ -365,3 +366,20 @@ promptTest("docs/prompt.md shows answers in JSON as they are", async (server) =>
   assertEquals(out.trimEnd().split("\n"), pairs.map(([, answer]) => answer));
   assertEquals(pairs.length, 3);
 });
+
+promptTest(
+  "lines that are left when nobody reads the answers any more are no success",
+  async (server, cluster) => {
+    let err = "";
+    const exitCode = await main(["client", "--server", nameOf(server.address)], {
+      ...SILENT_IO,
+      stream: () => ReadableStream.from([encoder.encode("put a 1\nput b 2\n")]),
+      out() {
+        throw new ClosedPipe();
+      },
+      err: (text) => err += text,
+    });
+    assertEquals([exitCode, cluster.pairs.has("a"), cluster.pairs.has("b")], [6, true, false]);
+    assertStringIncludes(err, "line 1: nobody reads the answers, so no later line is done");
+  },
+);
