@@ -13,6 +13,7 @@ import {
   RefusedError,
   RequestError,
 } from "../../src/client/mod.ts";
+import { errorResponse } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
@@ -164,6 +165,24 @@ lockTest("a lock is waited for though no node remembers what happened", async (c
     return gone;
   };
   await (await other.lock("door")).release();
+});
+
+lockTest("a lock that is free is taken though no node has room for a watch", async (cluster, client) => {
+  const lock = await (await client()).lock("door");
+  const time = new SocketTime();
+  await using other = await connect(cluster.addresses, { platform: time });
+  let refusedCount = 0;
+  cluster.intercept = ({ type }) => {
+    if (type !== "SubscribeRequest") return undefined;
+    refusedCount++;
+    return errorResponse("notNow");
+  };
+  let next: Lock | undefined;
+  other.lock("door").then((lock) => next = lock, () => {});
+  while (refusedCount === 0) await time.pass(0);
+  await lock.release();
+  while (next === undefined && refusedCount < 30) await time.pass(100);
+  assertEquals(next?.isHeld, true);
 });
 
 lockTest("who leads does so again when it has lost that, until it returns by itself", async (cluster) => {

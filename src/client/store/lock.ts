@@ -32,6 +32,11 @@ export const LOCK_SPACE: string = LOCK_DATABASE;
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
 const LEAVE_MS = 1_000;
+/**
+ * After so many attempts to watch, some two seconds, the queue is read again. Nodes may have no room for a watch. Then
+ * the first in the queue would never learn of its turn, and would keep all others waiting.
+ */
+const MAX_FRUITLESS = 6;
 
 /** How long to wait for a lock, and what others see of its holder. */
 export interface LockOptions extends LeaseOptions {
@@ -226,7 +231,7 @@ export class Locks {
   async #waitForChange(key: Uint8Array, afterVersion: number, signal: AbortSignal): Promise<void> {
     const watch = { space: LOCK_SPACE, keys: [key], ranges: [], afterVersion };
     try {
-      for await (const { changes } of new NewsWalk(this.#calls, watch, signal).walk()) {
+      for await (const { changes } of new NewsWalk(this.#calls, watch, signal).walk(MAX_FRUITLESS)) {
         if (changes.length > 0) return;
       }
     } catch (error) {

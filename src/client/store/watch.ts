@@ -77,10 +77,14 @@ export class NewsWalk {
     return this.#signal?.aborted === true;
   }
 
-  /** Yields the changes of one entry at a time; a version without changes yields nothing. Ends with the signal. */
-  async *walk(): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
+  /**
+   * Yields the changes of one entry at a time; a version without changes yields nothing. Ends with the signal.
+   *
+   * @param maxFruitless also ends after so many attempts in a row that brought nothing
+   */
+  async *walk(maxFruitless = Infinity): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
     let pauseMs = FIRST_PAUSE_MS;
-    while (!this.isOver) {
+    while (!this.isOver && this.#fruitless < maxFruitless) {
       const startedAt = this.#version;
       try {
         // Without this, a connection that breaks before the first news would leave a gap.
