@@ -302,6 +302,17 @@ storeTest("a watch after a version tells what happened since; its signal ends it
   assertThrows(() => client.watch({}, { after: "yesterday" }), RequestError, "20 hex digits");
 });
 
+storeTest("a watch after version 0 begins with the first change, and not now", async (client, cluster) => {
+  await client.put("a", "1");
+  const changes = client.watch({}, { after: "0".repeat(20) })[Symbol.asyncIterator]();
+  const first = changes.next();
+  while (cluster.subscriptionCount === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+  await client.put("b", "2");
+  const { value: change } = await first;
+  await changes.return();
+  assertEquals(change && textOf(change.key), "a");
+});
+
 Deno.test("what is no address is refused before anything is sent", async () => {
   for (const to of ["", "a b", "host:port", ":9001"]) {
     await assertRejects(() => connect(to), RequestError, "is no address");

@@ -219,6 +219,7 @@ export class ChangeWatch implements AsyncIterable<Change> {
 /** @param after a version in the form that people see; undefined for the present */
 export function afterVersionOf(after: string | undefined): number {
   if (after === undefined) return 0;
-  if (/^[0-9a-f]{16}0000$/.test(after)) return versionOf(after);
+  // To a node, 0 means "from now on". The first entry of a log changes no pair, so 1 is before all changes too.
+  if (/^[0-9a-f]{16}0000$/.test(after)) return Math.max(1, versionOf(after));
   throw new RequestError(`after is ${JSON.stringify(after)}; give a version: 20 hex digits`);
 }
