@@ -254,11 +254,12 @@ export class HistoryGoneError extends ClientError {
   /** The last version whose changes are gone. */
   readonly version: string;
 
-  /** The message follows from the version. */
-  constructor(version: string) {
-    super(
-      `what happened up to version ${version} is not kept any more: read what is there, and watch from then on`,
-    );
+  /** The message follows from the version. `present` is that of a cluster which has not got so far. */
+  constructor(version: string, present?: string) {
+    const problem = present === undefined
+      ? `what happened up to version ${version} is not kept any more`
+      : `the watch is after version ${version}, but the cluster is only at ${present}, as after a backup was put back`;
+    super(`${problem}: read what is there, and watch from then on`);
     this.version = version;
   }
 }

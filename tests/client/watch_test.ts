@@ -42,7 +42,8 @@ function nodesWith(log: readonly number[], visits: readonly Visit[]): NewsSource
   return {
     platform: new Hurry(),
     serverCount: 3,
-    version: () => Promise.resolve(1),
+    // The log is written after the watch has begun.
+    version: () => Promise.resolve(visit === 0 ? 1 : log.length),
     async *news({ afterVersion }): AsyncGenerator<Told, void> {
       const { lag, pieceSize, pieces } = visits[visit++] ?? { lag: 0, pieceSize: 100, pieces: Infinity };
       let left = pieces;
@@ -135,6 +136,22 @@ Deno.test("a watch says when what comes next is not kept any more, and ends quie
   assertEquals(error.version, "00000000000000090000");
   const ended = new NewsWalk(gone, WATCH, AbortSignal.abort());
   assertEquals(await ended.walk().next(), { done: true, value: undefined });
+});
+
+Deno.test("a watch after a version that the cluster has not reached says so; a node that lags is waited for", async () => {
+  const walkAfter = (afterVersion: number) => {
+    const nodes: NewsSource = {
+      ...nodesWith([], []),
+      version: () => Promise.resolve(7),
+      async *news() {
+        yield { news: [], toldUpTo: 5 };
+        yield { news: [{ version: 9, changes: changesOf(9, 1), more: false, goneUpTo: 0 }], toldUpTo: 9 };
+      },
+    };
+    return new NewsWalk(nodes, { ...WATCH, afterVersion }).walk().next();
+  };
+  assertEquals((await walkAfter(7)).value?.version, 9);
+  await assertRejects(() => walkAfter(8), HistoryGoneError, "is only at 00000000000000070000");
 });
 
 Deno.test("a second loop over a watch goes on in the middle of a write, where the first one was left", async () => {

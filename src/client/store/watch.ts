@@ -113,6 +113,7 @@ export class NewsWalk {
   async *#connection(): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
     const watch: Watch = { ...this.#watch, afterVersion: this.#version };
     let inEntry = 0;
+    let isReached = false;
     const serverNumber = this.#fruitless === 0 ? undefined : (this.#fruitless - 1) % this.#calls.serverCount;
     for await (const { news, toldUpTo } of this.#calls.news(watch, { signal: this.#signal, serverNumber })) {
       for (const { version, changes, more, goneUpTo } of news) {
@@ -130,7 +131,20 @@ export class NewsWalk {
         inEntry = 0;
       }
       if (toldUpTo > this.#version) this.#version = toldUpTo;
+      if (isReached || toldUpTo === 0 || toldUpTo === this.#version) continue;
+      await this.#requireReached();
+      isReached = true;
     }
+  }
+
+  /**
+   * A node is behind the watch. Mostly it only lags. But after a backup was put back, the whole cluster is behind, and
+   * the watch would be silent about all changes until the versions have grown again.
+   */
+  async #requireReached(): Promise<void> {
+    const present = await this.#calls.version({ signal: this.#signal });
+    if (present >= this.#version) return;
+    throw new HistoryGoneError(versionstampOf(this.#version), versionstampOf(present));
   }
 }
 
