@@ -69,7 +69,7 @@ export class KeyValueMachine implements StateMachine {
    * @param changeLogBytes how many bytes of recent changes are kept for watchers
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
-    this.#watches = new Watches(changeLogBytes, hashSeed);
+    this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
     this.#state = new KeyValueState(hashSeed, this.#watches, this.#oldData);
   }
 

@@ -170,6 +170,8 @@ export class PairStore {
       this.#orderChanges++;
       this.#size++;
     } else {
+      const ending = this.#records.endOf(record);
+      if (ending) this.#changes?.replace(ending, version, hash, pair.subarray(0, keyStart + keyLength));
       this.#uncount(record, keyLength);
       const newest = this.#captures.at(-1);
       if (newest === undefined || this.#records.epochOf(record) >= newest.epoch) {

@@ -5,8 +5,10 @@
  */
 import type { Watch } from "../../packraft/mod.ts";
 import type { Subscription } from "../machine/mod.ts";
-import { type Change, ChangeLog, DROPPED } from "./change_log.ts";
+import { type Change, ChangeLog, DROPPED, EXPIRED } from "./change_log.ts";
+import type { Moment } from "./leases.ts";
 import { NewsWriter } from "./news_writer.ts";
+import type { PairEnd } from "./pair_ends.ts";
 import type { RangeNode } from "./range_tree.ts";
 import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
@@ -42,6 +44,11 @@ export class SpaceChanges {
     if (this.#index !== undefined) this.#index.touch(hash, pair, place);
   }
 
+  /** A pair with an end is written over. If it has ended and was not removed yet, nobody has been told so. */
+  replace(end: PairEnd, version: number, hash: number, key: Uint8Array): void {
+    if (end.isPast(this.#watches.now())) this.add(EXPIRED, 0, version, hash, key);
+  }
+
   #findIndex(): void {
     this.#generation = this.#watches.generation;
     this.#index = this.#watches.indexOf(this.name);
@@ -55,6 +62,8 @@ export class SpaceChanges {
 }
 
 export class Watches {
+  /** The present moment of the store. */
+  readonly now: () => Moment;
   readonly #maxBytes: number;
   readonly #hashSeed: number;
   /** The watchers of each space that is watched. */
@@ -69,7 +78,8 @@ export class Watches {
    * @param maxBytes how many bytes of changes are kept
    * @param hashSeed the seed of the store whose changes are watched
    */
-  constructor(maxBytes: number, hashSeed: number) {
+  constructor(maxBytes: number, hashSeed: number, now: () => Moment) {
+    this.now = now;
     this.#maxBytes = maxBytes;
     this.#hashSeed = hashSeed;
     this.#log = new ChangeLog(maxBytes, 0);

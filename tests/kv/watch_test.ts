@@ -308,6 +308,23 @@ Deno.test("pairs that expire go as fast as writers set new ones, and each end is
   assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
 });
 
+Deno.test("the end of a pair is told also if its key is set again before it was removed", () => {
+  const machine = new KeyValueMachine();
+  apply(machine, 1, commandOf("grantLease", { ttlMs: 10 }));
+  apply(machine, 2, atomic(Array.from({ length: 1_000 }, (_, i) => set(`${i}`, "", { lease: 1 }))));
+  const watcher = new Watcher(machine, { keys: [bytes("998"), bytes("999")] });
+  const commands = [
+    commandOf("endLease", { lease: 1 }),
+    atomic([set("998", "again")]),
+    Uint8Array.of(3, ...bytes("999"), 0),
+  ];
+  // As in one batch: no time passes between them.
+  commands.forEach((command, at) => {
+    machine.apply(command, { index: 3 + at, timeMs: 0, elapsedMs: 0, digest: digestOf(command) });
+  });
+  assertEquals(watcher.take(), ["4 expired 998", "4 set 998=again", "5 expired 999", "5 set 999="]);
+});
+
 Deno.test("a watch of empty ranges is forgotten when it ends, also after the last other one of its space", () => {
   const machine = new KeyValueMachine();
   const empty = { ranges: [{ from: bytes("b"), before: bytes("a") }] };
