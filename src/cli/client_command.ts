@@ -10,6 +10,7 @@ import type { Arguments } from "./arguments.ts";
 import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_asking.ts";
 import { requestOf } from "./client_request.ts";
 import type { CliIo } from "./io.ts";
+import { QueuedErrors } from "./queued_errors.ts";
 import { Spinner } from "./spinner.ts";
 import { isNodeNumber } from "./values.ts";
 
@@ -24,7 +25,9 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
   const nodeAddress = node === undefined ? undefined : await addressOfNewcomer(given, node);
   // Long commands show their own progress, or give the terminal to another program.
   using spinner = command.isLong === true ? undefined : new Spinner(io);
-  const watchedIo = spinner?.io ?? io;
+  // A command that hears signals holds a lock for a program.
+  await using errors = command.hearsSignals === true ? new QueuedErrors(io) : undefined;
+  const watchedIo = spinner?.io ?? errors?.io ?? io;
   let toldLeader: number | undefined;
   const asking: Asking = askingOf(given, node, {
     nodeAddress,

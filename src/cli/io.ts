@@ -14,6 +14,8 @@ export interface CliIo {
   print(text: string): Promise<void>;
   /** Writes to standard error without changes. */
   err(text: string): void;
+  /** The same, but the process goes on while the reader is slow. Absent where `err` never waits. */
+  printError?(text: string): Promise<void>;
   /**
    * Reads the start of a file, or of standard input for "-". This is everything, unless there are more than
    * `upToBytes`.
@@ -78,6 +80,16 @@ export function processIo(): CliIo {
         writeAllSync(Deno.stderr, encoder.encode(text));
       } catch {
         // Standard error does not work either, so the message is lost.
+      }
+    },
+    async printError(text) {
+      for (let rest = encoder.encode(text); rest.length > 0;) {
+        try {
+          rest = rest.subarray(await Deno.stderr.write(rest));
+        } catch (error) {
+          if (!(error instanceof Deno.errors.WouldBlock)) return; // the message is lost, as above
+          await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+        }
       }
     },
     input(path, upToBytes) {

@@ -1,11 +1,14 @@
 /** Watches, locks and elections as people run them: real nodes, real processes. */
 import { DatabaseSync } from "node:sqlite";
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { LOCK_DATABASE } from "../../packraft/mod.ts";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { linesOf } from "../../src/cli/lines.ts";
 import { storeOf } from "../../src/cli/store_access.ts";
-import { DraftyClient, encodeTupleKey, encodeV8 } from "../../src/client/mod.ts";
+import { DraftyClient, encodeV8, runtimePlatform, StoreCalls } from "../../src/client/mod.ts";
+import { encodeTupleKey, prefixRangeOf } from "../../src/encodings/mod.ts";
 import { programCommand } from "../chaos/program.ts";
+import { eventually } from "../chaos/waiting.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -294,6 +297,31 @@ processTest(
     await Promise.all([lines.return?.(), holder.stderr.cancel()]);
   },
 );
+
+processTest("a lock that is lost ends the program though nobody reads standard error", async (fixture) => {
+  const script = "head -c 1000000 /dev/zero >&2 & sleep 0.2; echo $$; exec sleep 60";
+  const holder = fixture.begin("lock", "full", "--ttl", "6s", "--", "sh", "-c", script);
+  const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+  const pid = Number((await lines.next()).value);
+  const calls = new StoreCalls(fixture.client, runtimePlatform());
+  const range = {
+    ...prefixRangeOf(encodeTupleKey(["full"])),
+    limit: 1,
+    reverse: false,
+    select: "keys",
+  } as const;
+  const { ranges: [queue] } = await calls.read({ space: LOCK_DATABASE, ranges: [range] });
+  await calls.command("endLease", { lease: queue?.pairs[0]?.lease ?? 0 });
+  const asking = new Deno.Command("sh", { args: ["-c", `kill -0 ${pid}`], stderr: "null" });
+  let err = "";
+  try {
+    await eventually("the end of the program", 30_000, async () => !(await asking.output()).success);
+  } finally {
+    err = await new Response(holder.stderr).text();
+    await lines.return?.();
+  }
+  assertEquals([(await holder.status).code, err.includes("the lease is lost")], [9, true]);
+});
 
 processTest(
   "a lock that is lost ends the program with all that it has started, and the code is 9",
