@@ -373,6 +373,7 @@ export class Node {
       addressOf: (node) => this.#replica.addressOf(node),
       problemOf: (stream, node) => peerProblemOf(stream, config, node),
       committed: () => this.#replica.committedConfiguration,
+      view: () => this.#replica.view(),
       onLoss: (node, ...loss) =>
         trouble.say(`link ${node}`, sentenceOfLoss(node, ...loss), {
           level: "warn",

@@ -10,9 +10,12 @@
  * A node that says that it is where the committed configuration has it is found there, whatever comes later in the log.
  * A move that was never committed may be there, and only that node, as leader, may be able to remove it.
  *
+ * Nor is a node sought where a move has it that is known here to be lost. One that listens on all interfaces cannot tell
+ * that a host is wrong. It would name that host for ever, and never get the messages that remove the entry from its log.
+ *
  * @module
  */
-import { type Configuration, memberOf } from "../raft/mod.ts";
+import { type Configuration, memberOf, type RaftView } from "../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
 import type { ByteStream } from "./platform.ts";
 
@@ -37,6 +40,8 @@ export interface PeerLinksOptions
   readonly addressOf: (node: number) => PeerAddress | undefined;
   /** The newest configuration that is known here to be committed. All nodes have committed ones in the same order. */
   readonly committed: () => Configuration;
+  /** This node's server. It is looked at only when another names an entry after the committed configuration. */
+  readonly view: () => RaftView;
   /** Why the other end of a connection is not `node`; undefined if it is. Without `node`, any node of the cluster will do. */
   readonly problemOf: (stream: ByteStream, node?: number) => string | undefined;
   /** Called when messages to a node are lost: with the reason, and the greatest number that can be lost. */
@@ -135,7 +140,9 @@ export class PeerLinks {
     const heard = this.#heardAt.get(node);
     if (heard === undefined || heard.addressIndex === 0) return this.#options.addressOf(node) ?? heard;
     const committed = this.#options.committed();
-    if (heard.addressIndex > committed.index) return heard;
+    if (heard.addressIndex > committed.index && mayLack(this.#options.view(), heard.addressIndex)) {
+      return heard;
+    }
     const confirmed = heard.addressIndex === committed.index ? memberOf(committed, node) : undefined;
     return confirmed ?? this.#options.addressOf(node) ?? heard;
   }
@@ -172,6 +179,12 @@ export class PeerLinks {
     this.#links.set(node, { address, link });
     return link;
   }
+}
+
+/** Whether the entry at `index` may be a configuration that counts, though this server does not go by it. */
+function mayLack({ role, log, commitIndex, currentTerm }: RaftView, index: number): boolean {
+  const knowsAll = role === "leader" && log.termAt(commitIndex) === currentTerm;
+  return index > commitIndex && !knowsAll;
 }
 
 /** What the log says of messages that may be lost. */
