@@ -28,6 +28,10 @@ export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   if (hasOtherLevels(configuration, levels)) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);
+  // One that has left is still sent entries. It must end because it was removed, not because it is too old for these.
+  for (const [node, { leavesMs, level }] of leader.progress) {
+    if (leavesMs !== undefined && level !== undefined && isHeard(state, leader, node)) known.push(level);
+  }
   const level = Math.min(levels.length, rules.levelToRaise(known));
   if (level > levelOf(configuration)) state.appendMembership({ levels: levels.slice(0, level) });
 }

@@ -2,8 +2,8 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 import type { NodeId, PeerMessage } from "../../src/raft/mod.ts";
-import { acknowledge, ELECTION_MAX_MS, settledLeaderOf, TestServer } from "./harness.ts";
-import { addressOf, move, register } from "./members.ts";
+import { acknowledge, ELECTION_MAX_MS, HEARTBEAT_MS, settledLeaderOf, TestServer } from "./harness.ts";
+import { addressOf, deregister, move, register } from "./members.ts";
 import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "./messages.ts";
 
 const LEVELS = ["0.2.0", "0.3.0"];
@@ -139,6 +139,21 @@ Deno.test("the level is not raised while a new member has not said what it knows
   acknowledge(leader, 2);
   hear();
   assertEquals(beat(), LEVELS);
+});
+
+Deno.test("an old member that is removed learns of that, and is not sent a level that would end it first", () => {
+  const cluster = clusterOf(2, 2, 0);
+  cluster.elect(1);
+  cluster.heartbeat(1);
+  cluster.change(1, deregister(3));
+  for (let beat = 0; beat < 100 && cluster.eventsOf("removed").length === 0; beat++) {
+    cluster.wait(HEARTBEAT_MS);
+  }
+  assertEquals(cluster.eventsOf("removed").map(([node]) => node), [3]);
+  assertEquals(cluster.server(3).view.committedConfiguration.levels, undefined);
+  cluster.crash(3);
+  cluster.wait(2 * ELECTION_MAX_MS);
+  assertEquals(levelsIn(cluster), [2, 2]);
 });
 
 Deno.test("a change of the members keeps the level", () => {
