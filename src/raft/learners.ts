@@ -26,6 +26,8 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
   const { agreesUpTo, differsAt, toldAt } = progress.comparison;
   if (differsAt > 0 || toldAt > 0 || !state.rules.trustsState(agreesUpTo, member.life)) return;
+  // Its address, or the leader's, may be wrong since a move. With such a voter there may be no majority to correct it.
+  if (progress.readRound < progress.movedRound) return;
   if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
   const { members } = state.configuration;
   appendMembers(

@@ -11,7 +11,7 @@ import {
   settledLeaderOf,
   TestServer,
 } from "./harness.ts";
-import { deregister, register, shown } from "./members.ts";
+import { addressOf, deregister, move, register, shown } from "./members.ts";
 import {
   appendRequest,
   appendResponse,
@@ -221,3 +221,17 @@ Deno.test("a server that was away follows a leader of which it has never heard, 
   cluster.wait(ELECTION_MAX_MS);
   assertEquals([away.view.leader, shown(away.view.configuration)], [5, "1 3 4 5"]);
 });
+
+for (const [who, moved] of [["it", 2], ["its leader", 1]] as const) {
+  Deno.test(`a learner is not promoted on an answer from before ${who} moved: the address may be wrong`, () => {
+    const leader = leaderOf([1], 1, [], { configuration: membersOf([1], [2]) });
+    leader.changeMembers(1, move(moved, addressOf(7)));
+    leader.settle();
+    leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1, readRound: 0 }));
+    assertEquals(shown(leader.view.configuration), "1 2?", "of two voters, neither could be moved back");
+    leader.waitForWake();
+    leader.settle();
+    acknowledge(leader, 2);
+    assertEquals(shown(leader.view.configuration), "1 2");
+  });
+}
