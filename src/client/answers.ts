@@ -66,7 +66,8 @@ export function readModeOf(request: ClientRequest): ReadMode | undefined {
 export function isWrite(request: ClientRequest): boolean {
   return request.type === "PutRequest" || request.type === "PutManyRequest" ||
     request.type === "DeleteRequest" ||
-    request.type === "SubmitRequest" || request.type === "ChangeMembersRequest";
+    request.type === "SubmitRequest" || request.type === "ChangeMembersRequest" ||
+    request.type === "TransferRequest";
 }
 
 /** Whether an outcome answers the request. The others only say where or when to ask again. */

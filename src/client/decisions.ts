@@ -169,6 +169,10 @@ export class RequestProgress {
         return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
       }
       case "notNow":
+        // The leader has given up the transfer, but its successor may still be elected.
+        if (response.reason === "notInTime" && response.outcome === "unknown") {
+          return { kind: "fail", error: new NotNowError(response.message, response.reason, true) };
+        }
         return { kind: "fail", error: this.#failure(NotNowError, response.message, response.reason) };
       case "unauthenticated":
         return { kind: "fail", error: this.#failure(UnauthenticatedError, response.message) };

@@ -138,6 +138,14 @@ export class NotNowError extends ClientError {
   override readonly code = "notNow";
   /** Who can do something about it. */
   override readonly fault = "cluster";
+  /** True only for a transfer whose successor was told to stand: that node may still be elected. */
+  override readonly mayHaveTakenEffect: boolean;
+
+  /** The message is one line for people. */
+  constructor(message: string, reason: string = "", mayHaveTakenEffect: boolean = false) {
+    super(message, reason);
+    this.mayHaveTakenEffect = mayHaveTakenEffect;
+  }
 }
 
 /** All servers belong to another cluster than the caller asked for. Nothing was done. */

@@ -1,5 +1,6 @@
 import { assert, assertEquals, assertInstanceOf } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
+import { isWrite } from "../../src/client/answers.ts";
 import { type Attempt, type Decision, doesNotLead, RequestProgress } from "../../src/client/decisions.ts";
 import { NotNowError, OutcomeUnknownError, RequestError, SessionLostError } from "../../src/client/errors.ts";
 import { errorResponse } from "./fake_server.ts";
@@ -164,6 +165,27 @@ Deno.test("RequestProgress tells what cannot be done now from what never can", (
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, NotNowError);
   assertEquals(decision.error.code, "notNow");
+});
+
+function transfer(): RequestProgress {
+  return new RequestProgress(isWrite({ type: "TransferRequest", to: 2 }), SERVERS, () => 0.5);
+}
+
+Deno.test("RequestProgress does not say that a transfer was not done, if the successor may still be elected", () => {
+  for (const outcome of ["unknown", "notDone"] as const) {
+    const decision = transfer().after(A, answered(errorResponse("notNow", { outcome, reason: "notInTime" })));
+    assert(decision.kind === "fail");
+    assertInstanceOf(decision.error, NotNowError);
+    assertEquals(decision.error.mayHaveTakenEffect, outcome === "unknown");
+  }
+});
+
+Deno.test("nor if an attempt without an answer may have told the successor to stand", () => {
+  const progress = transfer();
+  progress.after(A, SILENT);
+  const decision = progress.after(B, answered(errorResponse("notNow")));
+  assert(decision.kind === "fail");
+  assertInstanceOf(decision.error, OutcomeUnknownError);
 });
 
 Deno.test("RequestProgress fails on a session that the cluster has forgotten", () => {

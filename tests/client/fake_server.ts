@@ -158,16 +158,20 @@ export function replyToAll<One extends Reply>(replies: readonly One[]): One | Cl
 /** An error answer of a node. */
 export function errorResponse(
   code: Extract<ClientResponse, { type: "ErrorResponse" }>["code"],
-  options: { readonly outcome?: "notDone" | "unknown"; readonly retryAfterMs?: number } = {},
+  options: {
+    readonly outcome?: "notDone" | "unknown";
+    readonly retryAfterMs?: number;
+    readonly reason?: string;
+  } = {},
 ): ClientResponse {
-  const { outcome = "notDone", retryAfterMs = 0 } = options;
+  const { outcome = "notDone", retryAfterMs = 0, reason = "" } = options;
   return {
     type: "ErrorResponse",
     code,
     outcome,
     retryAfterMs,
     message: `${code}, says the test`,
-    reason: "",
+    reason,
   };
 }
 
