@@ -146,6 +146,8 @@ export function handleInstallSnapshotResponse(
     return;
   }
   noteHeard(state, progress);
+  // It may have gone back to an older version while it was silent. This answer may be late, so it only lowers the level.
+  if (progress.level !== undefined) progress.level = Math.min(progress.level, state.levels.get(from) ?? 0);
   const { transfer } = progress;
   if (response.installed) {
     maybeAdvance(progress, response.lastIncludedIndex);

@@ -2,7 +2,14 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
 import type { NodeId, PeerMessage } from "../../src/raft/mod.ts";
-import { acknowledge, ELECTION_MAX_MS, HEARTBEAT_MS, settledLeaderOf, TestServer } from "./harness.ts";
+import {
+  acknowledge,
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  leaderOf,
+  settledLeaderOf,
+  TestServer,
+} from "./harness.ts";
 import { addressOf, deregister, move, register } from "./members.ts";
 import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "./messages.ts";
 
@@ -108,6 +115,24 @@ for (
     assertEquals(leader.view.configuration.levels, LEVELS);
   });
 }
+
+Deno.test("a member that has gone back holds the level back, also if it first answers a piece of a snapshot", () => {
+  const leader = leaderOf([1, 2, 3], 1, [], { levels: LEVELS });
+  const hear = (from: NodeId, level: number, message: PeerMessage) => {
+    leader.step({ kind: "message", from, level, message });
+    return leader.settle();
+  };
+  hear(3, 2, appendResponse({ term: 1, success: false, conflictIndex: 1 }));
+  hear(2, 0, appendResponse({ term: 1, matchIndex: 1 }));
+  leader.step({ kind: "snapshotTaken", index: 1 });
+  assertEquals(leader.settle().chunksToSend.map(({ to }) => to), [3]);
+  const piece = { term: 1, requestTerm: 1, lastIncludedIndex: 1, nextOffset: 9, readRound: 0 };
+  hear(3, 0, { type: "InstallSnapshotResponse", ...piece, installed: false });
+  hear(2, 2, appendResponse({ term: 1, matchIndex: 1 }));
+  leader.waitForWake();
+  leader.settle();
+  assertEquals(leader.view.configuration.levels, undefined);
+});
 
 Deno.test("the level is not raised while a change of the members is not committed", () => {
   const { leader, beat } = leaderThatHears(2, [2, 3]);
