@@ -248,8 +248,9 @@ ${TUPLES}`,
     ],
     details:
       `Each change is a line with its version, in order and once, also when nodes come and go: "set", "deleted", or
-"expired". What all keys had before is not told: see list. To go on later, give the last version that was printed to
---after. The exit code is 1 if the nodes do not remember so much any more.
+"expired". What all keys had before is not told: see list. To go on later, give a version that was printed to --after.
+The lines of one write have the same version, and --limit or Ctrl-C can end between them: to miss nothing, give the
+version before the last one. The exit code is 1 if the nodes do not remember so much any more.
 
 ${TUPLES}`,
     examples: [
