@@ -16,11 +16,12 @@
 import { allSinglesOf, type Configuration } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
-import { surveyDirectory } from "../storage/directory_survey.ts";
+import { type Survey, surveyDirectory } from "../storage/directory_survey.ts";
 import { DataDirectoryError } from "../storage/errors.ts";
 import type { FileSystem } from "../storage/file_system.ts";
 import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
 import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
+import { NO_POSITION, recoverLog } from "../storage/recovery.ts";
 
 /** More than a cluster writes while one of its nodes does not hear of it. */
 export const SKIPPED_ENTRIES = 2 ** 32;
@@ -139,11 +140,13 @@ export function finishReplacing(fileSystem: FileSystem, path: string): boolean {
 /**
  * Where the new directory stays until it is whole. Removes what an earlier attempt left: that was made from the same
  * files.
+ *
+ * @throws DataDirectoryError if something else has one of these names
  */
 export function prepareNewPath(fileSystem: FileSystem, path: string): string {
   for (const left of [newPathOf(path), wholePathOf(path)]) {
     if (fileSystem.kindOf(left) === "nothing") continue;
-    const { segments, snapshots, unfinished } = surveyDirectory(fileSystem, left);
+    const { segments, snapshots, unfinished } = surveyLeftover(fileSystem, left);
     const files = [...segments, ...snapshots].map((file) => file.path);
     for (const one of [...files, ...unfinished]) fileSystem.remove(one);
     const lockPath = `${left}/${LOCK_FILE_NAME}`;
@@ -151,6 +154,25 @@ export function prepareNewPath(fileSystem: FileSystem, path: string): string {
     fileSystem.remove(left);
   }
   return newPathOf(path);
+}
+
+/**
+ * People use such names too, for a backup that they have fetched. An attempt leaves no more than a first segment
+ * without entries, and a snapshot beyond the skipped ones.
+ */
+function surveyLeftover(fileSystem: FileSystem, path: string): Survey {
+  if (fileSystem.kindOf(path) === "directory") {
+    const survey = surveyDirectory(fileSystem, path);
+    const { segments, snapshots, unknown } = survey;
+    const hasItsNames = unknown.length === 0 && segments.every(({ sequence }) => sequence === 1) &&
+      snapshots.every(({ index }) => index > SKIPPED_ENTRIES);
+    const log = hasItsNames ? recoverLog(fileSystem, path, segments, NO_POSITION, false) : undefined;
+    if (log?.entries.length === 0 && log.damage === undefined) return survey;
+  }
+  throw new DataDirectoryError(
+    path,
+    `${path} is not what an earlier recovery has left, and a recovery needs that name: move it elsewhere`,
+  );
 }
 
 function newPathOf(path: string): string {

@@ -128,6 +128,34 @@ directoryTest("what drafty recover was stopped in the middle of is never put int
   assertEquals(beside.filter((name) => /recover(ing|ed)$/.test(name)), []);
 });
 
+directoryTest("drafty recover removes no directory that only has the name of its own", async (path) => {
+  const before = contentOf(path);
+  for (const theirs of [`${path}.recovering`, `${path}.recovered`]) {
+    // All segments, then the first one alone, then no file of a node at all.
+    for (const isKept of [/./, /0001\.pack$/, /^$/]) {
+      Deno.mkdirSync(theirs, { mode: 0o700 });
+      for (const name of before.keys()) {
+        if (isKept.test(name)) Deno.copyFileSync(`${path}/${name}`, `${theirs}/${name}`);
+      }
+      if (isKept.test("")) Deno.writeTextFileSync(`${theirs}/letter`, "dear");
+      const kept = contentOf(theirs);
+      const { exitCode, err } = await run("recover", path, "--yes");
+      assertEquals(exitCode, 4, err);
+      assertStringIncludes(err, `${theirs} is not what an earlier recovery has left`);
+      assertEquals([contentOf(theirs), contentOf(path)], [kept, before]);
+      Deno.removeSync(theirs, { recursive: true });
+    }
+  }
+});
+
+directoryTest("drafty recover removes a new directory that it had not put in place", async (path) => {
+  const { out } = await run("recover", path, "--yes");
+  Deno.renameSync(path, `${path}.recovered`);
+  Deno.renameSync(/the old directory is kept as (.*)\n/.exec(out)?.[1] ?? "", path);
+  const { exitCode, err } = await run("recover", path, "--yes");
+  assertEquals(exitCode, 0, err);
+});
+
 directoryTest("a directory may be named by a dot", async (path) => {
   const { exitCode, err } = await run("recover", `${path}/.`, "--yes");
   assertEquals(exitCode, 0, err);
