@@ -65,7 +65,7 @@ function lockOf(fileSystem: DenoFileSystem, path: string): Disposable | undefine
     return lockForRecovery(fileSystem, path);
   } catch (error) {
     if (error instanceof FileSystemError) throw notDone(path, error.message);
-    if (!(error instanceof DataDirectoryError)) throw error;
+    if (!(error instanceof DataDirectoryError) || error.code !== "directoryInUse") throw error;
     throw new CommandError(
       "directoryInUse",
       `${error.message}. While it runs, drafty explain says whether the others can be waited for`,

@@ -194,15 +194,19 @@ function refuseFileAbove(fileSystem: FileSystem, path: string): void {
   }
 }
 
-function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
+/** Taking the lock writes to the file, and would overwrite whatever a link leads to. */
+export function refuseLinkAsLock(fileSystem: FileSystem, path: string): void {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  // Taking the lock writes to the file, and would overwrite whatever a link leads to.
   if (fileSystem.kindOf(lockPath) === "other") {
     throw new DataDirectoryError(
       lockPath,
       `${lockPath} is not a file but a symbolic link or a special file: move it away`,
     );
   }
+}
+
+function takeLock(fileSystem: FileSystem, path: string): DirectoryLock {
+  refuseLinkAsLock(fileSystem, path);
   try {
     return fileSystem.lock(path);
   } catch (error) {

@@ -156,6 +156,16 @@ directoryTest("drafty recover removes a new directory that it had not put in pla
   assertEquals(exitCode, 0, err);
 });
 
+directoryTest("drafty recover does not write through a link in the place of the lock file", async (path) => {
+  Deno.writeTextFileSync(`${path}-letter`, "dear");
+  Deno.removeSync(`${path}/lock`);
+  Deno.symlinkSync(`${path}-letter`, `${path}/lock`);
+  const { exitCode, err } = await run("recover", path, "--yes");
+  assertEquals(Deno.readTextFileSync(`${path}-letter`), "dear");
+  assertEquals(exitCode, 4, err);
+  assertMatch(err, /lock is not a file but a symbolic link or a special file: move it away\n$/);
+});
+
 directoryTest("a directory may be named by a dot", async (path) => {
   const { exitCode, err } = await run("recover", `${path}/.`, "--yes");
   assertEquals(exitCode, 0, err);

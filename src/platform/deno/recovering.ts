@@ -15,7 +15,7 @@ import {
   type Survivor,
   writeNewBeginning,
 } from "../../replica/sole_survivor.ts";
-import { directoryErrorOf } from "../../storage/data_directory.ts";
+import { directoryErrorOf, refuseLinkAsLock } from "../../storage/data_directory.ts";
 import { CorruptLogError, DataDirectoryError, IdentityError } from "../../storage/errors.ts";
 import { type FileSystem, FileSystemError } from "../../storage/file_system.ts";
 import { DenoFileSystem } from "./deno_file_system.ts";
@@ -103,6 +103,7 @@ export function nameOfDirectory(path: string): string {
 /** Keeps nodes away from a directory. One that no node has used gets no lock file: `readSurvivor` refuses it. */
 export function lockForRecovery(files: FileSystem, path: string): Disposable | undefined {
   if (!hasPast(files, path)) return undefined;
+  refuseLinkAsLock(files, path);
   try {
     const lock = files.lock(path);
     return { [Symbol.dispose]: () => lock.close() };
