@@ -282,9 +282,10 @@ function* recordsOf(
   }
 }
 
+/** A start makes a lock file that is missing. That is another one than any header names. */
 function lockIdentityOf(fileSystem: FileSystem, path: string): number {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : 0;
+  return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : -1;
 }
 
 function notedMsOf(fileSystem: FileSystem, path: string): number {

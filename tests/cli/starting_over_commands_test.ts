@@ -56,6 +56,16 @@ directoryTest("drafty adopt shows what a copy has, and trusts it when it is told
   assertStringIncludes((await run("check", path)).out, "every byte is what was written");
 });
 
+directoryTest(
+  "check and adopt take a directory without its lock file for a copy, as a start does",
+  async (path) => {
+    Deno.removeSync(`${path}/lock`);
+    assertStringIncludes((await run("check", path)).out, "copied or put back: its lock file is not the one");
+    assertStringIncludes((await run("adopt", path, "--yes")).out, `${path} is adopted`);
+    assertStringIncludes((await run("adopt", path)).out, "nothing to adopt");
+  },
+);
+
 directoryTest("drafty adopt refuses a directory in which something is missing", async (path) => {
   copyInPlace(path);
   flip(`${path}/log-0000000000000001.pack`, 700);
