@@ -212,7 +212,7 @@ export function whyCopied(
   fileSystem: FileSystem,
   owner: FileOwner | undefined,
   lockIdentity: number,
-  { end, tear, mark }: RecoveredLog,
+  { lastPath: path, tear, mark }: RecoveredLog,
   notedMs: number,
 ): string | undefined {
   if (
@@ -221,8 +221,7 @@ export function whyCopied(
   ) {
     return "its lock file is not the one it was made with";
   }
-  if (end === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
-  const { path } = end.segment;
+  if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
   const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;

@@ -50,6 +50,8 @@ export interface RecoveredLog {
   readonly places: EntryPlaces;
   /** What was known when the last batch was written. */
   readonly mark: Mark;
+  /** The segment that was read last, also of a log that is superseded. */
+  readonly lastPath: string | undefined;
   /** The segments that hold this, the oldest first. */
   readonly segments: readonly ChainedSegment[];
   /** Where it can be continued; undefined if it has to begin anew after `base`. */
@@ -95,6 +97,7 @@ export function recoverLog(
     entries: isUsable ? content.entries : [],
     places: isUsable ? places : new EntryPlaces(),
     mark: content.mark,
+    lastPath: replayed.end?.segment.path,
     segments: isUsable ? replayed.segments : [],
     end: isUsable ? replayed.end : undefined,
     isSealed: content.isSealed && replayed.tear === undefined,

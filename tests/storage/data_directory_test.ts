@@ -265,6 +265,26 @@ Deno.test("files that were changed after the node wrote to them last were copied
   assertMatch(report.copied ?? "", /d\/log-\d+\.pack was changed 86410\.0 s after the node wrote to it last/);
 });
 
+Deno.test("files that were put back are noticed also where the log does not reach the snapshot", () => {
+  let nowMs = 1_000;
+  const disk = makeDisk(0, {}, () => nowMs);
+  const first = open(disk).storage;
+  const hardState = { currentTerm: 3, votedFor: 1 };
+  appendAndSync(first, persist(hardState));
+  takeSnapshot(first, { hardState, log: [entry(1, 3, 10)] }, 1); // as `drafty recover` leaves it
+  first.close();
+  const old = saveDirectory(disk, "d");
+  nowMs += 10_000;
+  const second = open(disk).storage;
+  assertEquals(second.recovered.recall, "whole");
+  appendAndSync(second, persist(undefined, entry(2, 3, 10)));
+  second.close();
+  for (const path of disk.paths()) if (path.endsWith(".pack")) disk.remove(path);
+  putBack(disk, "d", old);
+  const { recall, entries } = open(disk).storage.recovered;
+  assertEquals([recall, entries], ["copied", []]);
+});
+
 Deno.test("a segment that gets its name late, on a slow disk, does not look as if it was put back", () => {
   let nowMs = 1_000;
   const disk = makeDisk(0, {}, () => nowMs);
