@@ -212,7 +212,7 @@ export function whyCopied(
   fileSystem: FileSystem,
   owner: FileOwner | undefined,
   lockIdentity: number,
-  { lastPath: path, tear, mark }: RecoveredLog,
+  { lastPath: path, tear, damage, mark }: RecoveredLog,
   notedMs: number,
 ): string | undefined {
   if (
@@ -222,6 +222,7 @@ export function whyCopied(
     return "its lock file is not the one it was made with";
   }
   if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
+  if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
   const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;

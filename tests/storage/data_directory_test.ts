@@ -285,6 +285,18 @@ Deno.test("files that were put back are noticed also where the log does not reac
   assertEquals([recall, entries], ["copied", []]);
 });
 
+Deno.test("a bit that flips in an old batch does not make the files look as if they were put back", () => {
+  let nowMs = 1_000;
+  const disk = makeDisk(0, {}, () => nowMs);
+  const first = open(disk).storage;
+  appendAndSync(first, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 100)));
+  nowMs += 10_000;
+  first.close();
+  disk.flipBit(`d/${segmentName(1)}`, 650);
+  const { recovered, report } = open(disk).storage;
+  assertEquals([recovered.recall, report.copied], ["lost", undefined]);
+});
+
 Deno.test("a segment that gets its name late, on a slow disk, does not look as if it was put back", () => {
   let nowMs = 1_000;
   const disk = makeDisk(0, {}, () => nowMs);
