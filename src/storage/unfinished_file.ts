@@ -28,7 +28,11 @@ export class UnfinishedFile {
     this.#directory = directory;
     this.#finalPath = `${directory}/${name}`;
     this.path = this.#finalPath + suffix;
-    this.#file = this.#attempt(() => fileSystem.openAppend(this.path, { create: true }));
+    this.#file = this.#attempt(() => {
+      // A full disk may have refused to remove that of an earlier attempt.
+      if (fileSystem.kindOf(this.path) === "file") fileSystem.remove(this.path);
+      return fileSystem.openAppend(this.path, { create: true });
+    });
   }
 
   append(bytes: Uint8Array): void {

@@ -347,6 +347,25 @@ Deno.test("disk-full: a snapshot that does not fit is refused, its file goes, an
   }
 });
 
+Deno.test("disk-full: an unfinished file that could not be removed is not in the way of the next", () => {
+  const disk = makeDisk();
+  const { storage } = open(disk);
+  const batch = persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1, 5_000));
+  appendAndSync(storage, batch);
+  const attempts = [
+    () => storage.append(persist(undefined, entry(2, 1, 10))),
+    () => takeSnapshot(storage, after(NOTHING, batch), 1),
+  ];
+  // A file system that copies on write needs room to remove a file, too.
+  disk.beforeOperation = (operation, path) => {
+    if (operation !== "create") throw new FileSystemError("noSpace", operation, path, "No space left");
+  };
+  for (const attempt of [...attempts, ...attempts]) assertThrows(attempt, StorageFullError);
+  disk.beforeOperation = undefined;
+  for (const attempt of attempts) attempt();
+  assertEquals(disk.paths().filter((path) => path.endsWith(".tmp")), []);
+});
+
 Deno.test("disk-full: a received snapshot for whose segment there is no room keeps the hard state before it", () => {
   for (let room = 0; room < 600; room += 50) {
     const disk = makeDisk(1, { loseSector: 1, loseTail: 1 });
