@@ -193,7 +193,7 @@ class DenoAppendFile implements AppendFile {
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
     this.#file = file;
-    this.#sizeBytes = file.statSync().size;
+    this.#sizeBytes = sizeOrClose(file);
   }
 
   get sizeBytes(): number {
@@ -234,7 +234,7 @@ class DenoReadFile implements ReadFile {
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
     this.#file = file;
-    this.sizeBytes = file.statSync().size;
+    this.sizeBytes = sizeOrClose(file);
   }
 
   read(offset: number, into: Uint8Array): number {
@@ -253,6 +253,16 @@ class DenoReadFile implements ReadFile {
 
   close(): void {
     this.#file.close();
+  }
+}
+
+/** For constructors: if they throw, nobody has the file to close it. */
+function sizeOrClose(file: Deno.FsFile): number {
+  try {
+    return file.statSync().size;
+  } catch (error) {
+    file.close();
+    throw error;
   }
 }
 

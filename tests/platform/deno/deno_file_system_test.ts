@@ -363,6 +363,25 @@ test("a loop of links and a name that is too long are faults of the path, and no
   }
 });
 
+test("a file whose size cannot be found out does not stay open", (temp) => {
+  Deno.writeTextFileSync(`${temp}/a`, "");
+  const { prototype } = Deno.FsFile;
+  const { statSync } = prototype;
+  const opened: Deno.FsFile[] = [];
+  prototype.statSync = function () {
+    opened.push(this);
+    throw new Error("Input/output error");
+  };
+  try {
+    assertEquals(codeOf(() => fileSystem.openRead(`${temp}/a`)), "io");
+    assertEquals(codeOf(() => fileSystem.openAppend(`${temp}/a`, { create: false })), "io");
+  } finally {
+    prototype.statSync = statSync;
+  }
+  assertEquals(opened.length, 2);
+  for (const file of opened) assertThrows(() => file.statSync(), Deno.errors.BadResource);
+});
+
 test("two handles of one process cannot hold the lock at once", (temp) => {
   const lock = fileSystem.lock(temp);
   assertEquals(codeOf(() => fileSystem.lock(temp)), "locked");
