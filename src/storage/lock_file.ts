@@ -41,7 +41,8 @@ export function encodeLockText({ pid, notedMs }: LockNote): Uint8Array<ArrayBuff
 
 /** What a lock file tells; undefined if it holds anything that was never written. */
 export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
-  if (bytes.length === 0) return NOTHING;
+  // A text without a note is not synced, so a power loss may leave zeros.
+  if (bytes.every((byte) => byte === 0)) return NOTHING;
   const [, text = "", pid, notedMs, checksum] =
     /^((\d+) (\d+)) ([0-9a-f]{8})\n(?:[0-9a-f ]*\n)?$/.exec(new TextDecoder().decode(bytes)) ?? [];
   return checksum === checksumOf(text) ? { pid: Number(pid), notedMs: Number(notedMs) } : undefined;

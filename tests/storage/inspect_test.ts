@@ -147,6 +147,16 @@ Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies
   assertEquals(inspectDirectory(whole, "d").copied, undefined);
 });
 
+Deno.test("inspectDirectory() takes a lock file whose sector a power loss has not written for no damage", () => {
+  const disk = make();
+  open(disk, OPTIONS);
+  disk.faults.loseSector = 1;
+  disk.crash();
+  const text = disk.read("d/lock");
+  assert(text.length > 0 && text.every((byte) => byte === 0));
+  assertEquals(inspectDirectory(disk, "d").lockProblem, undefined);
+});
+
 Deno.test("inspectDirectory() refuses what is no directory", () => {
   const error = assertThrows(() => inspectDirectory(makeDisk(), "d"), DataDirectoryError);
   assertMatch(error.message, /data directory d is not there: name the directory of one node/);
