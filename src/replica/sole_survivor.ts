@@ -18,7 +18,7 @@ import type { ReplicatedState } from "../machine/mod.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
 import { type Survey, surveyDirectory } from "../storage/directory_survey.ts";
 import { DataDirectoryError } from "../storage/errors.ts";
-import type { FileSystem } from "../storage/file_system.ts";
+import { type FileSystem, FileSystemError } from "../storage/file_system.ts";
 import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
 import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
 import { NO_POSITION, recoverLog } from "../storage/recovery.ts";
@@ -119,7 +119,17 @@ export function writeNewBeginning(
 export function replaceDirectory(fileSystem: FileSystem, path: string, keptAs: string): void {
   fileSystem.rename(newPathOf(path), wholePathOf(path));
   fileSystem.syncDirectory(parentOf(path));
-  fileSystem.rename(path, keptAs);
+  try {
+    fileSystem.rename(path, keptAs);
+  } catch (error) {
+    if (!(error instanceof FileSystemError) || error.code !== "badPath") throw error;
+    prepareNewPath(fileSystem, path); // removes the new one, which can never take this place
+    throw new DataDirectoryError(
+      path,
+      `data directory ${path} cannot be renamed (${error.detail}), and nothing was changed: ` +
+        "if it is a mount point, copy it elsewhere and recover the copy",
+    );
+  }
   fileSystem.rename(wholePathOf(path), path);
   fileSystem.syncDirectory(parentOf(path));
 }

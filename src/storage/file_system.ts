@@ -27,7 +27,7 @@ export type FileSystemErrorCode =
   | "notFound"
   | "exists"
   | "denied"
-  /** Nobody can use this path, whatever the rights and the disk: a loop of links, a name that is too long. */
+  /** Nobody can use this path so, whatever the rights and the disk: a loop of links, too long a name, a mount point. */
   | "badPath"
   | Shortage
   | "locked"

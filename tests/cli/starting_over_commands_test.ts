@@ -176,6 +176,20 @@ directoryTest("drafty recover does not write through a link in the place of the 
   assertMatch(err, /lock is not a file but a symbolic link or a special file: move it away\n$/);
 });
 
+directoryTest("drafty recover says that it cannot rename a mount point, and leaves nothing", async (path) => {
+  const before = contentOf(path);
+  const { renameSync } = Deno;
+  Deno.renameSync = (from, to) => {
+    if (from !== path) return renameSync(from, to);
+    throw Object.assign(new Deno.errors.Busy("Device or resource busy (os error 16)"), { code: "EBUSY" });
+  };
+  const { exitCode, err } = await run("recover", path, "--yes").finally(() => Deno.renameSync = renameSync);
+  assertEquals(exitCode, 4, err);
+  assertStringIncludes(err, "if it is a mount point, copy it elsewhere and recover the copy");
+  assertEquals(contentOf(path), before);
+  assertEquals(new DenoFileSystem().kindOf(`${path}.recovered`), "nothing");
+});
+
 directoryTest("a directory may be named by a dot", async (path) => {
   const { exitCode, err } = await run("recover", `${path}/.`, "--yes");
   assertEquals(exitCode, 0, err);

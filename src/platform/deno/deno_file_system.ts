@@ -30,6 +30,7 @@ const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
   EISDIR: "denied",
   ELOOP: "badPath",
   ENAMETOOLONG: "badPath",
+  EBUSY: "badPath",
   ENOSPC: "noSpace",
   EDQUOT: "noSpace",
   EMFILE: "noDescriptor",
