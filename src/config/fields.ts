@@ -114,10 +114,9 @@ export class Table {
   oneOf<const Word extends string>(key: string, words: readonly Word[]): Word {
     const value = this.#values[key];
     const word = words.find((each) => each === value);
-    if (word === undefined) {
-      throw this.wrong(key, `is not known; give ${words.map((each) => `"${each}"`).join(" or ")}`);
-    }
-    return word;
+    if (word !== undefined) return word;
+    const wanted = `give ${words.map((each) => `"${each}"`).join(" or ")}`;
+    throw value === undefined ? this.missing(key, wanted) : this.wrong(key, `is not known; ${wanted}`);
   }
 
   missing(key: string, wanted: string): ConfigError {

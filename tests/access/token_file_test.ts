@@ -71,3 +71,8 @@ Deno.test("a file that says places for scopes limits its tokens as before", () =
   assertEquals(parseTokenFile(head + older, "t"), parseTokenFile(head + newer, "t"));
   assertThrows(() => parseTokenFile(head + older + newer, "t"), Error, "give only one of them");
 });
+
+Deno.test("a token without a role is refused with the roles that there are", () => {
+  const reading = () => parseTokenFile('[[tokens]]\nname = "shop"\n', "t");
+  assertThrows(reading, ConfigError, 'tokens[1].role is missing; give "read" or "write" or "admin"');
+});
