@@ -4,9 +4,9 @@
  * ```toml
  * [[tokens]]
  * name = "shop"
+ * scopes = [{ prefix = "shop/" }, { space = "default", prefix = ["orders"] }]
  * role = "write"
  * sha256 = "64 hex digits"
- * scopes = [{ prefix = "shop/" }, { space = "default", prefix = ["orders"] }]
  * ```
  *
  * Without `scopes` a token is for everything. A scope without `space` means the plain keys. Without `sha256`, only a
@@ -63,12 +63,14 @@ export function tokenText(
     readonly scope: ScopeText | undefined;
   },
 ): string {
-  const lines = [`name = ${JSON.stringify(name)}`, `role = ${JSON.stringify(role)}`];
-  if (tokenHash !== undefined) lines.push(`sha256 = "${tokenHash.toHex()}"`);
+  const lines = [`name = ${JSON.stringify(name)}`];
+  // Before the role, which no token can lack. Else a copy that breaks off could leave a token for all keys.
   if (scope !== undefined) {
     const fields = Object.entries(scope).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
     lines.push(`scopes = [{ ${fields.join(", ")} }]`);
   }
+  lines.push(`role = ${JSON.stringify(role)}`);
+  if (tokenHash !== undefined) lines.push(`sha256 = "${tokenHash.toHex()}"`);
   return `[[tokens]]\n${lines.join("\n")}\n`;
 }
 

@@ -76,3 +76,17 @@ Deno.test("a token without a role is refused with the roles that there are", () 
   const reading = () => parseTokenFile('[[tokens]]\nname = "shop"\n', "t");
   assertThrows(reading, ConfigError, 'tokens[1].role is missing; give "read" or "write" or "admin"');
 });
+
+Deno.test("a token file that is cut off anywhere allows no more than the whole one", () => {
+  const tokenHash = Uint8Array.fromHex(HASH);
+  const text = tokenText({ name: "shop", role: "write", tokenHash, scope: { prefix: "shop/" } });
+  const [whole] = parseTokenFile(text, "t");
+  for (let length = 0; length < text.length; length++) {
+    const part = text.slice(0, length);
+    try {
+      for (const { scopes } of parseTokenFile(part, "t")) assertEquals(scopes, whole?.scopes, part);
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+    }
+  }
+});
