@@ -8,7 +8,7 @@
  * @module
  */
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
-import type { Identity } from "../access/mod.ts";
+import type { Credentials, Identity } from "../access/mod.ts";
 import { type AnswerBuffers, free } from "./answer_buffers.ts";
 import type { ByteRoom } from "./byte_room.ts";
 import type { Limits } from "../config/limits.ts";
@@ -65,6 +65,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   refusal: ClientResponse | undefined;
   /** The cluster that the client means, for as long as this node does not know its own uid to compare. */
   unprovenCluster: Cluster | undefined;
+  /** What the client has shown last. It may count later, when the node has other tokens. */
+  credentials: Credentials = {};
   /** Who the client is; undefined while that is not known. */
   #identity: Identity | undefined;
   /** All that it has been: what it began then may still go on. */

@@ -319,7 +319,7 @@ export class ClientListener {
   }
 
   #serve(stream: ByteStream): void {
-    const { luids, timers, limits, trouble } = this.#options;
+    const { luids, timers, limits, access, trouble } = this.#options;
     const client = new ClientConnection(
       luids.next("client-connection"),
       stream,
@@ -327,9 +327,8 @@ export class ClientListener {
       this.#writing,
     );
     client.refusal = encryptionRefusalOf(stream, this.#options.trust);
-    client.identity = stream.isOwnProcess === true
-      ? OWN_PROCESS
-      : this.#options.access.identify({ certificateName: clientNameIn(stream, this.#options.trust) });
+    client.credentials = { certificateName: clientNameIn(stream, this.#options.trust) };
+    client.identity = stream.isOwnProcess === true ? OWN_PROCESS : access.identify(client.credentials);
     new Conversation(client, this.#reading, limits.frameBytes, {
       handle: (message, transactionId) => this.#handle(client, message, transactionId),
       // In a later step: the caller that makes room is in the middle of a turn.
@@ -387,7 +386,9 @@ export class ClientListener {
     client.unprovenCluster = clusterUid !== "" && own.clusterUid === ""
       ? { clusterId, clusterUid }
       : undefined;
-    if (token !== undefined) client.identity = this.#options.access.identify({ token });
+    if (token === undefined) return;
+    client.credentials = { token };
+    client.identity = this.#options.access.identify(client.credentials);
   }
 
   /** A node with an empty disk may become a part of any cluster, and the connection of a client outlasts that. */
@@ -404,7 +405,9 @@ export class ClientListener {
   #closeUnknown(): void {
     const { access, trouble } = this.#options;
     for (const client of [...this.#table]) {
-      const changed = [...client.identities].find((identity) => !access.isCurrent(identity));
+      // A client greets once for each connection. If its token came later, it would be refused for ever.
+      const gained = client.identity === undefined ? access.identify(client.credentials) : undefined;
+      const changed = gained ?? [...client.identities].find((identity) => !access.isCurrent(identity));
       if (changed === undefined) continue;
       trouble.say(
         "client access",

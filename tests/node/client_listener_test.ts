@@ -367,6 +367,22 @@ testOnLoopback("a connection ends when its token is taken back, and others go on
   assertEquals(fixture.said.map((line) => line.includes("token of")), [false]);
 });
 
+testOnLoopback("a connection that was refused ends when its token has come, and others go on", async () => {
+  const access = new AccessPolicy({ grants: [], ...HASHED });
+  await using fixture = new Fixture(access);
+  const [early, wrong] = [await fixture.connect(), await fixture.connect()];
+  for (const [client, token] of [[early, "token of new"], [wrong, "wrong"]] as const) {
+    await client.write(hello("", "", token));
+    await client.read(new Uint8Array(1_024));
+  }
+  access.replace([grant("new", "read")]);
+  for (const client of [early, wrong]) {
+    await client.write(ping("1")).then(() => client.closeWrite()).catch(() => {});
+  }
+  assertEquals(responsesIn(await readToEnd(early)), []);
+  assertEquals(responsesIn(await readToEnd(wrong)).length, 1);
+});
+
 testOnLoopback(
   "who has shown another token since, or a wrong one, loses what he began with one taken back",
   async () => {
