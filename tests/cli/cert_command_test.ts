@@ -218,3 +218,26 @@ certTest("a node refuses a certificate of its own that the other nodes would ref
   ) assertThrows(await reading(change), DraftyError, reason);
   (await reading({ hash: "SHA-384" }))();
 });
+
+certTest(
+  "a node gives TLS its certificates in the form that TLS reads, and takes no half file",
+  async (dir) => {
+    await run("cert", "init", "--dir", dir);
+    await run("cert", "init", "--next", "--dir", dir);
+    await run("cert", "node", "1", "--dir", dir);
+    const files = nodeFiles(dir);
+    const take = () => readCredentials(files, NODE_1, Date.now());
+    const usual = take();
+    for (const path of [files.ca, files.cert]) {
+      const text = Deno.readTextFileSync(path);
+      // With a byte order mark, and as `cat` joins files that lack their last line break.
+      for (const odd of [`\ufeff${text}`, text.replace("-\n-", "--")]) {
+        Deno.writeTextFileSync(path, odd);
+        assertEquals(take(), usual);
+      }
+      Deno.writeTextFileSync(path, text + HOME.cert.slice(0, 100));
+      assertThrows(take, DraftyError, `${path} has a certificate without its end`);
+      Deno.writeTextFileSync(path, text);
+    }
+  },
+);

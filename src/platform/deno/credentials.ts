@@ -53,7 +53,7 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
     paths.key,
     "each node has a key of its own, which is made with its certificate",
   );
-  const [ca, cert] = [textOf(paths.ca), textOf(paths.cert)];
+  const [ca, cert] = [certificatesAt(paths.ca), certificatesAt(paths.cert)];
   const authorities = certificatesIn(ca, paths.ca);
   const [own] = certificatesIn(cert, paths.cert) as [X509Certificate];
   const problem = problemOf(own, owner, nowMs);
@@ -104,6 +104,19 @@ function belongs(key: string, own: X509Certificate): boolean {
   } catch {
     return false; // no key at all
   }
+}
+
+/**
+ * The certificates of a file, and nothing else. TLS silently skips one that does not begin a line, as after a byte order
+ * mark. The checks here would pass, and no handshake.
+ */
+function certificatesAt(path: string): string {
+  const text = textOf(path);
+  const pems = pemsIn(text);
+  if (text.split("-----BEGIN CERTIFICATE").length - 1 > pems.length) {
+    throw new CredentialsError(`${path} has a certificate without its end; copy the whole file again`);
+  }
+  return pems.map((pem) => `${pem}\n`).join("");
 }
 
 function textOf(path: string): string {
