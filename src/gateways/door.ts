@@ -53,7 +53,7 @@ export interface DoorPlan {
 /** What the port needs of its node. */
 export interface NodeBehindDoor extends FigureSource {
   readonly access: AccessPolicy;
-  /** With it the port serves HTTPS only. */
+  /** With it the port serves HTTPS only, unless TLS is optional. */
   readonly certificate: Omit<NodeCertificate, "endsMs"> | undefined;
   readonly tell: Log;
   /** Undefined once the node takes no more connections. */
@@ -75,7 +75,9 @@ export async function openDoor(
   node: NodeBehindDoor,
   advise: ClusterAdviser | undefined,
 ): Promise<Door> {
-  const { host, httpPort, config: { clusterId, isInsecure, limits } } = plan;
+  const { host, httpPort, config: { clusterId, isInsecure, limits, tls } } = plan;
+  // While a cluster changes over to TLS, its HTTP clients go on without TLS.
+  const certificate = tls?.isOptional === true ? undefined : node.certificate;
   const own = { node: plan.node, address: { host, port: plan.clientPort } };
   const platform = platformBeside(node, plan);
   const callers = new Callers(node.access, isInsecure);
@@ -122,10 +124,10 @@ export async function openDoor(
       port: httpPort,
       limits,
       onTrouble: (kind, what) => trouble.say(kind, what),
-      certificate: node.certificate,
+      certificate,
       isKnown: (request, peerHost) => callers.identityOf(request, peerHost) !== undefined,
     });
-    const stopRenewing = node.certificate?.onChange(() => door.renew());
+    const stopRenewing = certificate?.onChange(() => door.renew());
     const giveUp = () => {
       page.close();
       databases?.giveUp();
@@ -146,7 +148,7 @@ export async function openDoor(
  * network.
  */
 function platformBeside(node: NodeBehindDoor, plan: DoorPlan): ClientPlatform {
-  const platform = platformOf(plan);
+  const platform = platformOf(node, plan);
   return {
     ...platform,
     async connect(address, signal) {
@@ -161,15 +163,17 @@ function platformBeside(node: NodeBehindDoor, plan: DoorPlan): ClientPlatform {
 }
 
 /** How the other nodes are reached. */
-function platformOf({ config: { tls, clusterId }, node }: DoorPlan): ClientPlatform {
-  if (tls === undefined) return runtimePlatform();
+function platformOf(
+  { certificate }: NodeBehindDoor,
+  { config: { tls, clusterId } }: DoorPlan,
+): ClientPlatform {
+  if (tls === undefined || certificate === undefined) return runtimePlatform();
   const { isOptional } = tls;
-  const path = tls.ca.replaceAll("{node}", `${node}`);
-  // Read for each connection: the file may change.
+  // What the node trusts at present, and not what the file holds: that may be of no use.
   return tlsPlatform({
     isOptional,
     get ca() {
-      return Deno.readTextFileSync(path);
+      return certificate.ca;
     },
   }, clusterId);
 }

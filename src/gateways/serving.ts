@@ -141,13 +141,12 @@ function httpPortOf({ address, config, node }: NodeOptions, known?: MemberAddres
   return portIn(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? portIn(known);
 }
 
-function behindDoor(node: BareNode, { access, config }: OptionsWithAccess, tell: Log): NodeBehindDoor {
+function behindDoor(node: BareNode, { access }: OptionsWithAccess, tell: Log): NodeBehindDoor {
   const { figures } = node;
   return {
     access,
     tell,
-    // While a cluster changes over to TLS, its HTTP clients go on without TLS.
-    certificate: config.tls?.isOptional === true ? undefined : node.certificate,
+    certificate: node.certificate,
     connect: () => Promise.resolve(node.connect()),
     ping: () => Promise.resolve(),
     figures: () =>

@@ -97,6 +97,8 @@ export interface NodeCertificate {
   /** The certificate and its key, in PEM. */
   readonly cert: string;
   readonly key: string;
+  /** The authorities that the node trusts, in PEM. */
+  readonly ca: string;
   /** When it ends, in milliseconds since 1970. */
   readonly endsMs: number;
   /** Calls `changed` whenever the node has got another one. The returned function ends that. */

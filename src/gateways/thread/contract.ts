@@ -7,10 +7,11 @@ import type { Grant } from "../../access/mod.ts";
 import type { DoorPlan, NodeBehindDoor } from "../door.ts";
 import type { PipeEvent } from "./pipes.ts";
 
-/** A certificate and its key, in PEM. */
+/** A certificate, its key, and the trusted authorities, in PEM. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;
+  readonly ca: string;
 }
 
 export type NodeFunctions = Pick<NodeBehindDoor, "figures" | "recent" | "ping" | "tell"> & {

@@ -59,14 +59,15 @@ function nodeBehind(
 class CopiedCertificate implements Pem {
   cert: string;
   key: string;
+  ca: string;
   readonly #listeners = new Set<() => void>();
 
-  constructor({ cert, key }: Pem) {
-    [this.cert, this.key] = [cert, key];
+  constructor({ cert, key, ca }: Pem) {
+    [this.cert, this.key, this.ca] = [cert, key, ca];
   }
 
-  renew({ cert, key }: Pem): void {
-    [this.cert, this.key] = [cert, key];
+  renew({ cert, key, ca }: Pem): void {
+    [this.cert, this.key, this.ca] = [cert, key, ca];
     for (const changed of this.#listeners) changed();
   }
 

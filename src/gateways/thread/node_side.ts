@@ -43,6 +43,6 @@ export async function openDoorIn(
   return { close: () => calls.ask("close") };
 }
 
-function pemOf({ cert, key }: Pem): Pem {
-  return { cert, key };
+function pemOf({ cert, key, ca }: Pem): Pem {
+  return { cert, key, ca };
 }

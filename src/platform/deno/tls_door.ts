@@ -58,6 +58,10 @@ export class TlsDoor implements NodeCertificate {
     return this.#identity.credentials.key;
   }
 
+  get ca(): string {
+    return this.#identity.credentials.ca;
+  }
+
   get endsMs(): number {
     return this.#identity.credentials.endsMs;
   }

@@ -1,0 +1,58 @@
+/** Real nodes whose files for TLS change under them. */
+import { assertEquals } from "@std/assert";
+import { TlsFiles } from "../../bench/tls_files.ts";
+import { parseClusterConfig } from "../../src/config/mod.ts";
+import { databaseIdOf } from "../../src/gateways/kv_connect/mod.ts";
+import { startNode } from "../../src/gateways/mod.ts";
+import type { Log } from "../../src/node/mod.ts";
+import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
+import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+
+const HOST = "127.0.0.1";
+/** `["a"]` is set to "hello", as Deno's client asks for it. */
+const SET_A = Uint8Array.fromHex("12160a03026100120d0a09ff0f220568656c6c6f10011801");
+
+testOnProcesses("a node hands on writes of Deno KV although its new ca.pem cannot be used", async () => {
+  await using stack = new AsyncDisposableStack();
+  const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
+  stack.defer(() => Deno.removeSync(folder, { recursive: true }));
+  const tls = new TlsFiles(folder);
+  await tls.addAuthority();
+  await tls.certify(2);
+  const ports = freePorts(HOST, 6);
+  const nodes = [1, 2].map((id) => {
+    const [peer, client, http] = ports.slice(3 * id - 3);
+    return `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
+  });
+  const config = parseClusterConfig(`[cluster]\nid = "local"\n${tls.table}${nodes.join("")}`, "the test");
+  const levels: unknown[] = [];
+  const log: Log = (line, details) => {
+    if (line.includes("goes on with the certificate")) levels.push(details?.level);
+  };
+  for (const node of [1, 2]) {
+    const running = await startNode({
+      config,
+      node,
+      dataDirectory: `${folder}/${node}`,
+      isNewCluster: true,
+      log,
+    });
+    stack.defer(() => running.stop());
+  }
+  using client = Deno.createHttpClient({ caCerts: [tls.ca] });
+  Deno.writeTextFileSync(`${folder}/tls/ca.pem`, "");
+  await eventually("both nodes to keep their certificates", PATIENCE_MS, () => levels.length >= 2);
+  const headers = {
+    authorization: "Bearer any",
+    "x-denokv-version": "3",
+    "x-denokv-database-id": await databaseIdOf("local"),
+  };
+  // One of the two does not lead.
+  for (const port of [ports[2], ports[5]]) {
+    const url = `https://localhost:${port}/kv/atomic_write`;
+    const response = await fetch(url, { method: "POST", headers, body: SET_A, client });
+    const text = await response.text();
+    assertEquals(response.status, 200, text);
+  }
+});
