@@ -43,6 +43,7 @@ testOnProcesses("a node hands on writes of Deno KV although its new ca.pem canno
   using client = Deno.createHttpClient({ caCerts: [tls.ca] });
   Deno.writeTextFileSync(`${folder}/tls/ca.pem`, "");
   await eventually("both nodes to keep their certificates", PATIENCE_MS, () => levels.length >= 2);
+  assertEquals(new Set(levels), new Set(["warn"]));
   const headers = {
     authorization: "Bearer any",
     "x-denokv-version": "3",

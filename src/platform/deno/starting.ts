@@ -16,6 +16,7 @@ import {
   paceReportsOf,
   TracedReplica,
 } from "../../metrics/mod.ts";
+import type { Log } from "../../node/mod.ts";
 import { Node } from "../../node/node.ts";
 import { LocalPort } from "../../node/local_port.ts";
 import type {
@@ -45,7 +46,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
   // Imported here because it loads more slowly than all that a command without a node needs.
   offerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? lineLog();
-  const tell = (sentence: string) => log(`node ${options.node} ${sentence}`);
+  const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
   const tls = await tlsDoorOf(options, tell);
   const platform = new DenoPlatform(tls?.open);
   const end = Promise.withResolvers<NodeEnd>();
@@ -114,7 +115,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
 }
 
 /** Imported here because it loads slowly, and most nodes in tests and on one machine do without. */
-async function tlsDoorOf({ config, node }: NodeOptions, tell: (sentence: string) => void) {
+async function tlsDoorOf({ config, node }: NodeOptions, tell: Log) {
   const { tls, clusterId } = config;
   if (tls === undefined) return undefined;
   const { TlsDoor } = await import("./tls_door.ts");

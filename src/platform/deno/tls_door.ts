@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { NodeCertificate, TlsConfig } from "../../node/mod.ts";
+import type { Log, NodeCertificate, TlsConfig } from "../../node/mod.ts";
 import { type Open, openWithoutTls } from "./connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
 import type { MakePort } from "./listen.ts";
@@ -21,7 +21,7 @@ export interface TlsDoorOptions {
   readonly tls: TlsConfig;
   readonly clusterId: string;
   readonly node: number;
-  readonly tell: (sentence: string) => void;
+  readonly tell: Log;
 }
 
 export class TlsDoor implements NodeCertificate {
@@ -41,7 +41,9 @@ export class TlsDoor implements NodeCertificate {
       Object.values(this.#paths),
       () => this.#renew(),
       (why) =>
-        options.tell(`goes on with the certificate that it had, as it cannot use the new files: ${why}`),
+        options.tell(`goes on with the certificate that it had, as it cannot use the new files: ${why}`, {
+          level: "warn",
+        }),
     );
     this.#timers = [
       setInterval(() => this.#remind(), DAY_MS),
@@ -104,7 +106,7 @@ export class TlsDoor implements NodeCertificate {
   }
 
   #remind(): void {
-    if (this.warning !== undefined) this.#options.tell(`is ${this.warning}`);
+    if (this.warning !== undefined) this.#options.tell(`is ${this.warning}`, { level: "warn" });
   }
 
   #read() {
