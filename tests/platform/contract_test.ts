@@ -120,6 +120,7 @@ class Listener implements StreamUser {
   readonly bytes: number[] = [];
   readonly told: string[] = [];
   byteCount = 0;
+  takenCount = 0;
   wantsMore = true;
   readonly stream: ByteStream;
   readonly #buffer: Uint8Array;
@@ -143,6 +144,7 @@ class Listener implements StreamUser {
   }
 
   taken(bytesLeft: number): void {
+    this.takenCount++;
     if (bytesLeft === 0) this.told.push("taken");
   }
 
@@ -318,7 +320,11 @@ contract("who does not read slows down who writes", async (ground) => {
   far.wantsMore = false;
   ground.run(ground.near, () => near.stream.write(new Uint8Array(FLOOD_BYTES)));
   await ground.until("some of it comes", () => far.byteCount > 0);
-  await pass(ground, 50);
+  // Until the writer stands still: one that is only slow would pass too.
+  for (let before = -1; before < near.takenCount;) {
+    before = near.takenCount;
+    await pass(ground, 50);
+  }
   assertEquals(near.told, []);
   far.wantsMore = true;
   ground.run(ground.far, () => far.readOn());

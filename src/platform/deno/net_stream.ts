@@ -46,7 +46,7 @@ export class NetStream implements ByteStream {
   read(buffer: Uint8Array): void {
     this.#buffer = buffer;
     if (this.#unread.length > 0 || this.#isAtEnd) queueMicrotask(this.#give);
-    else if (this.#socket.isPaused()) this.#socket.resume();
+    else if (this.#socket.isPaused()) this.#resume();
   }
 
   write(bytes: Uint8Array): void {
@@ -69,8 +69,18 @@ export class NetStream implements ByteStream {
   #handle(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     this.#unread.push(bytes);
-    if (this.#buffer === undefined) this.#socket.pause();
+    if (this.#buffer === undefined) this.#pause();
     else this.#give();
+  }
+
+  #pause(): void {
+    this.#socket.pause();
+    tcpUnder(this.#socket)?.readStop();
+  }
+
+  #resume(): void {
+    tcpUnder(this.#socket)?.readStart();
+    this.#socket.resume();
   }
 
   #end(): void {
@@ -105,6 +115,15 @@ export class NetStream implements ByteStream {
       this.#user?.taken(bytesLeft);
     });
   };
+}
+
+/**
+ * The TCP connection under a socket with TLS; undefined for any other. Deno 2.9 goes on reading from it while the socket
+ * is paused, and keeps all that comes: anybody could fill the memory. Deno does not document this handle, and the
+ * contract of the platforms notices if it changes.
+ */
+function tcpUnder(socket: Socket): { readStart(): void; readStop(): void } | undefined {
+  return Reflect.get(socket, "_handle")?._nativeTcpHandle;
 }
 
 /** The host without the prefix that a socket for both families puts before an IPv4 address. */
