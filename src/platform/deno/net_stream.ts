@@ -85,6 +85,7 @@ export class NetStream implements ByteStream {
 
   #end(): void {
     this.#isAtEnd = true;
+    tcpUnder(this.#socket)?.readStop(); // Deno would keep all that follows the end of TLS
     this.#give();
   }
 

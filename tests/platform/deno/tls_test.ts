@@ -1,5 +1,5 @@
 import { connect } from "node:net";
-import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
 import type { CertifiedName } from "../../../packraft/mod.ts";
 import { linesOf } from "../../../src/cli/lines.ts";
 import { tlsPlatform } from "../../../src/client/mod.ts";
@@ -16,7 +16,7 @@ import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { freePorts } from "../../../src/platform/deno/free_ports.ts";
 import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
 import { TlsPort } from "../../../src/platform/deno/tls_port.ts";
-import { HOST, pause, testOnLoopback, told, until } from "../../node/loopback.ts";
+import { HOST, pause, testOnLoopback, told, until, writeAll } from "../../node/loopback.ts";
 import {
   certified,
   CLUSTER,
@@ -328,6 +328,43 @@ testOnLoopback("a handshake does not hide an earlier one of the same address fro
   await told((done) => port.close(done));
   await until(() => accepted.every(isClosed), "both are closed");
   for (const stranger of strangers) stranger.destroy();
+});
+
+testOnLoopback("what somebody sends after the end of his TLS stays with him", async () => {
+  const listener = Deno.listen({ hostname: HOST, port: 0 });
+  const port = new TlsPort([listener], await identityOf(nodeNamed(1)));
+  const ended: ByteStream[] = [];
+  port.begin((stream) => {
+    stream.begin({ came: () => ended.push(stream), taken() {}, ended() {} });
+    stream.read(new Uint8Array(1));
+  }, () => {});
+  // It hands on the end of TLS, but not that of TCP.
+  using between = Deno.listen({ hostname: HOST, port: 0 });
+  const other = await identityOf(nodeNamed(2));
+  const opening = other.connect(HOST, between.addr.port, new AbortController().signal, { ...port.traffic });
+  const [near, far] = [
+    await between.accept(),
+    await Deno.connect({ hostname: HOST, port: listener.addr.port }),
+  ];
+  const handOn = async (from: Deno.Conn, to: Deno.Conn) => {
+    const buffer = new Uint8Array(4_096);
+    for (let count; (count = await from.read(buffer)) !== null;) {
+      await writeAll(to, buffer.subarray(0, count));
+    }
+  };
+  const handing = Promise.allSettled([handOn(near, far), handOn(far, near)]);
+  (await opening).close();
+  await until(() => ended.length > 0, "the end has come");
+  const [noise, most] = [new Uint8Array(256 * 1024), 256];
+  let count = 0;
+  const sending = (async () => {
+    for (; count < most; count++) await writeAll(far, noise);
+  })().catch(() => {});
+  for (let before = -1; before < count; await pause(50)) before = count;
+  const sentCount = count;
+  for (const end of [...ended, near, far]) end.close();
+  await Promise.all([handing, sending, told((done) => port.close(done))]);
+  assertLess(sentCount, most);
 });
 
 const nodeProblem = processProblem ??
