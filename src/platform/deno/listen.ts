@@ -90,8 +90,15 @@ export async function openPorts(
   approve(addresses);
   const warning = portWarning({ peerPort, clientPort });
   if (warning !== undefined) tell(warning);
-  const open = async (port: number, purpose: Purpose) =>
-    makePort(await listenAtAll(addresses, port, purpose, tell));
+  const open = async (port: number, purpose: Purpose) => {
+    const listeners = await listenAtAll(addresses, port, purpose, tell);
+    try {
+      return makePort(listeners);
+    } catch (error) {
+      for (const listener of listeners) closeQuietly(listener);
+      throw error;
+    }
+  };
   const peer = await open(peerPort, "peer");
   try {
     return { peer, client: await open(clientPort, "client") };

@@ -128,3 +128,12 @@ Deno.test("LuidSource.next() counts each kind by itself from 1", () => {
     ["turn-1", "turn-2", "client-request-1", "turn-3"],
   );
 });
+
+testOnLoopback("openPorts() leaves nothing open if no port can be made of its listeners", async () => {
+  const { address, lookup } = named(HOST);
+  const makePort = () => {
+    throw new ListenError("this Deno cannot accept connections with TLS");
+  };
+  await assertRejects(() => openPorts(address, () => {}, lookup, makePort), ListenError, "with TLS");
+  listenOn(HOST, address.peerPort, "peer").close();
+});
