@@ -23,6 +23,7 @@ import {
 import { nameOf } from "../client/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
 import type { AccessPolicy } from "../access/mod.ts";
+import type { ClusterConfig } from "../config/mod.ts";
 import { textOfFamilies } from "../metrics/mod.ts";
 import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./door.ts";
 import { type JoiningClient, membersToJoin } from "./joining.ts";
@@ -52,8 +53,26 @@ export interface ServingOptions extends NodeOptions {
 export function startNode(options: ServingOptions): Promise<RunningNode> {
   return startNodeWith(() => Promise.resolve(openDoor), {
     ...options,
+    config: withAnchoredFiles(options?.config),
     dataDirectory: anchored(options?.dataDirectory),
   });
+}
+
+/** These files are read again when they change. After a change of directory, a token could not be taken back. */
+function withAnchoredFiles(config: ClusterConfig): ClusterConfig {
+  const { tokensFile, tls } = config ?? {};
+  if (tokensFile === undefined && tls === undefined) return config;
+  return {
+    ...config,
+    tokensFile: tokensFile && anchored(tokensFile),
+    tls: tls &&
+      {
+        ...tls,
+        ca: anchored(tls.ca),
+        cert: tls.cert && anchored(tls.cert),
+        key: tls.key && anchored(tls.key),
+      },
+  };
 }
 
 /** The program may change its directory later. With a relative path, the next file of the log would go there. */
