@@ -29,9 +29,9 @@ const DEFAULT_FILE = "tokens.toml";
 export async function runToken(given: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = given.positionals;
   if (action === "list" && name === undefined) return list(given, io);
-  if (name !== undefined && more.length === 0) {
-    if (action === "add") return await add(name, given, io);
-    if (action === "remove") return remove(name, given, io);
+  if (name !== undefined && more.length === 0 && (action === "add" || action === "remove")) {
+    using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given));
+    return action === "add" ? await add(name, given, io) : remove(name, given, io);
   }
   throw new UsageError(
     `"${
@@ -121,10 +121,9 @@ class TokenFile {
   readonly text: string;
   readonly grants: readonly Grant[];
 
-  constructor({ values }: Arguments) {
-    const config = this.#config = loadClusterConfig(values.get("config"));
-    const folder = values.get("config")?.match(/^.*\//)?.[0] ?? "";
-    this.path = config.tokensFile ?? `${folder}${DEFAULT_FILE}`;
+  constructor(given: Arguments) {
+    this.#config = loadClusterConfig(given.values.get("config"));
+    this.path = pathOf(this.#config, given);
     this.text = isThere(this.path) ? readPrivateText(this.path) : "";
     this.grants = parseTokenFile(this.text, this.path);
   }
@@ -153,6 +152,29 @@ class TokenFile {
     Deno.writeTextFileSync(path, changed);
     return path;
   }
+}
+
+function pathOf({ tokensFile }: ClusterConfig, { values }: Arguments): string {
+  return tokensFile ?? `${folderOf(values.get("config") ?? "")}${DEFAULT_FILE}`;
+}
+
+function folderOf(path: string): string {
+  return path.slice(0, path.lastIndexOf("/") + 1);
+}
+
+/**
+ * Waits until no other command changes the file. Else one would undo the other, and could bring back a removed token.
+ * The lock is on the folder, because the file is replaced.
+ */
+async function lockedFolderOf(path: string): Promise<Disposable | undefined> {
+  let folder: Deno.FsFile | undefined;
+  try {
+    folder = Deno.openSync(folderOf(path) || ".");
+    await folder.lock(true);
+  } catch {
+    // Some file systems have no such locks. If the folder is missing, the write says so.
+  }
+  return folder;
 }
 
 function isThere(path: string): boolean {

@@ -118,3 +118,17 @@ tokenTest("drafty token add finds the table [access] however it is written", asy
     assertEquals(loadClusterConfig(config).tokensFile, `${folder}/tokens.toml`);
   }
 });
+
+async function namesIn(config: string): Promise<string[]> {
+  const { out } = await run("token", "list", "--json", "--config", config);
+  return (JSON.parse(out) as { name: string }[]).map(({ name }) => name).sort();
+}
+
+tokenTest("commands that run side by side lose no token, and bring none back", async (_folder, config) => {
+  const token = (...words: string[]) => run("token", ...words, "--config", config);
+  const add = (name: string) => token("add", name, "--role", "read");
+  await Promise.all([add("a"), add("b")]);
+  assertEquals(await namesIn(config), ["a", "b"]);
+  await Promise.all([add("c"), token("remove", "a"), add("d")]);
+  assertEquals(await namesIn(config), ["b", "c", "d"]);
+});
