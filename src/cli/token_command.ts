@@ -97,10 +97,17 @@ function remove(name: string, given: Arguments, io: CliIo): number {
   requireNoToken(name, "its name; drafty token list shows the names");
   const file = new TokenFile(given);
   const blocks = file.text.split(/^(?=\s*\[\[\s*tokens\s*\]\])/m);
-  const at = blocks.findIndex((block) => parseTokenFile(block, file.path)[0]?.name === name);
+  const tokensIn = (block = "") => parseTokenFile(block, file.path);
+  const at = blocks.findIndex((block) => tokensIn(block).some((grant) => grant.name === name));
   if (at < 0) {
     const known = file.grants.map((grant) => grant.name).join(", ") || "none";
     throw new CommandError("noSuchName", `there is no token ${name}; there are: ${known}`);
+  }
+  if (tokensIn(blocks[at]).length > 1) {
+    throw new CommandError(
+      "badConfiguration",
+      `${file.path} has no [[tokens]] for ${name} alone, and others would go with it; remove it there by hand`,
+    );
   }
   file.write(blocks.with(at, commentsAtEndOf(blocks[at] ?? "")).join("").replace(/\n{3,}/g, "\n\n"));
   io.out(given.flags.has("json") ? jsonLine({ ok: true, name }) : `removed ${name}\n`);

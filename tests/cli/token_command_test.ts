@@ -132,3 +132,14 @@ tokenTest("commands that run side by side lose no token, and bring none back", a
   await Promise.all([add("c"), token("remove", "a"), add("d")]);
   assertEquals(await namesIn(config), ["b", "c", "d"]);
 });
+
+tokenTest("drafty token remove takes no other token with it", async (folder, config) => {
+  await run("token", "add", "a", "--role", "read", "--config", config);
+  const text = 'tokens = [{ name = "a", role = "read" }, { name = "b", role = "admin" }]\n';
+  Deno.writeTextFileSync(`${folder}/tokens.toml`, text);
+  for (const name of ["a", "b"]) {
+    const { exitCode, err } = await run("token", "remove", name, "--config", config);
+    assertEquals([exitCode, await namesIn(config)], [3, ["a", "b"]]);
+    assertStringIncludes(err, "remove it there by hand");
+  }
+});
