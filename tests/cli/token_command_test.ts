@@ -143,3 +143,11 @@ tokenTest("drafty token remove takes no other token with it", async (folder, con
     assertStringIncludes(err, "remove it there by hand");
   }
 });
+
+tokenTest("drafty token changes the file that a link leads to", async (folder, config) => {
+  await run("token", "add", "a", "--role", "read", "--config", config);
+  Deno.renameSync(`${folder}/tokens.toml`, `${folder}/shared.toml`);
+  Deno.symlinkSync("shared.toml", `${folder}/tokens.toml`);
+  await run("token", "remove", "a", "--config", config);
+  assertEquals(parseTokenFile(Deno.readTextFileSync(`${folder}/shared.toml`), "t"), []);
+});

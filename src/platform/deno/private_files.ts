@@ -39,7 +39,9 @@ export function readPrivateText(path: string, ifMissing = "copy it from another 
 
 /** Replaces a file with secrets at once, so that nobody reads half of it. Its owner stays the same. */
 export function replacePrivateText(path: string, text: string): void {
-  const next = `${path}.${Deno.pid}.new`;
+  // A link stays one: others may read the file that it leads to.
+  const target = infoOf(path) === undefined ? path : Deno.realPathSync(path);
+  const next = `${target}.${Deno.pid}.new`;
   try {
     Deno.writeTextFileSync(next, text, { mode: 0o600, createNew: true });
     const before = infoOf(path);
@@ -48,7 +50,7 @@ export function replacePrivateText(path: string, text: string): void {
     if (before?.uid != null && (before.uid !== own.uid || before.gid !== own.gid)) {
       Deno.chownSync(next, before.uid, before.gid);
     }
-    Deno.renameSync(next, path);
+    Deno.renameSync(next, target);
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) removeQuietly(next);
     throw new ConfigError(path, `cannot be written: ${reasonOf(error)}`, { code: "noSecretFile" });
