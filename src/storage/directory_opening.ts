@@ -22,8 +22,8 @@ import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { CHANGED_AFTER_MS, LOCK_FILE_NAME } from "./lock_file.ts";
-import { encodeSegmentHeader } from "./segment_format.ts";
+import { CHANGED_AFTER_MS, LOCK_FILE_NAME, type LockNote } from "./lock_file.ts";
+import { encodeSegmentHeader, segmentName } from "./segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./write_ahead_log.ts";
@@ -111,7 +111,7 @@ export function openDirectory(
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = whyCopied(fileSystem, survey.owner, lockIdentity, log, lock.notedMs);
+  const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
   const recall = recallOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
   // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
   const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
@@ -135,8 +135,8 @@ export function openDirectory(
     })),
     places: log.places,
     current: openCurrent(fileSystem, log, mustBegin),
-    // Where there is no segment at all, the first one is lost, and its name is not used again.
-    highestSequence: survey.segments.at(-1)?.sequence ?? 1,
+    // The name of a segment that is lost is not used again. Where there is none at all, that is the first one.
+    highestSequence: Math.max(survey.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     mustBegin,
     mustRejoin: recall === "lost",
     voided: mustBegin ? garbage : [],
@@ -206,14 +206,14 @@ function checkNames(path: string, { unknown: [unknown] }: Survey): void {
 /**
  * Why the files may have been copied or put back, or undefined. The newest file says beside which lock file it was made. And no
  * file can have changed after the last batch was written to it, except when a torn tail was cut off, or a batch found
- * no room (`notedMs`).
+ * no room (`notedMs`). And the lock file names the last segment.
  */
 export function whyCopied(
   fileSystem: FileSystem,
-  owner: FileOwner | undefined,
+  { owner, segments }: Survey,
   lockIdentity: number,
   { lastPath: path, tear, damage, mark }: RecoveredLog,
-  notedMs: number,
+  { notedMs, lastSegment = 0 }: Omit<LockNote, "pid">,
 ): string | undefined {
   if (
     owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
@@ -221,8 +221,11 @@ export function whyCopied(
   ) {
     return "its lock file is not the one it was made with";
   }
-  if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
   if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
+  if ((segments.at(-1)?.sequence ?? 0) < lastSegment) {
+    return `its last segment, ${segmentName(lastSegment)}, is missing`;
+  }
+  if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
   const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;

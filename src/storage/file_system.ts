@@ -81,6 +81,10 @@ export interface DirectoryLock {
   readonly notedMs: number;
   /** Notes, durably, that a file was changed just now which could not say so itself (`lock_file.ts`). */
   note(): void;
+  /** The sequence of the last segment that any holder has noted. */
+  readonly lastSegment: number | undefined;
+  /** Notes that this segment is durable. It never fails: the log is as whole without the note. */
+  noteSegment(sequence: number): void;
   close(): void;
 }
 

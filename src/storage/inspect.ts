@@ -15,7 +15,7 @@ import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
-import { decodeLockText, LOCK_FILE_NAME } from "./lock_file.ts";
+import { decodeLockText, LOCK_FILE_NAME, type LockNote, NO_NOTE } from "./lock_file.ts";
 import { decodeRecord, type RecordContent } from "./log_content.ts";
 import { SegmentReader } from "./segment_reader.ts";
 
@@ -132,10 +132,10 @@ export function inspectDirectory(
     : { ...restored.damage, index: lastIndex + 1 };
   const copied = whyCopied(
     fileSystem,
-    survey.owner,
+    survey,
     lockIdentityOf(fileSystem, path),
     log,
-    notedMsOf(fileSystem, path),
+    lockNoteOf(fileSystem, path),
   );
   const segments = inspectSegments(path, survey, newest?.index ?? 0);
   const damage = allDamage(fileSystem, survey, segments, firstDamage, log);
@@ -288,10 +288,10 @@ function lockIdentityOf(fileSystem: FileSystem, path: string): number {
   return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : -1;
 }
 
-function notedMsOf(fileSystem: FileSystem, path: string): number {
+function lockNoteOf(fileSystem: FileSystem, path: string): LockNote {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  if (fileSystem.kindOf(lockPath) !== "file") return 0;
-  return decodeLockText(fileSystem.read(lockPath))?.notedMs ?? 0;
+  if (fileSystem.kindOf(lockPath) !== "file") return NO_NOTE;
+  return decodeLockText(fileSystem.read(lockPath)) ?? NO_NOTE;
 }
 
 function lockProblemOf(fileSystem: FileSystem, path: string): string | undefined {

@@ -3,13 +3,18 @@
  * the text in the file only tells others something:
  *
  * ```
- * <pid> <notedMs> <CRC-32 of what stands before this, 8 hex digits>\n
+ * <pid> <notedMs> [<lastSegment>] <CRC-32 of what stands before this, 8 hex digits>\n
  * ```
  *
  * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node last changed its log without
  * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
- * file that was changed after its last batch would be taken for one that was put back. If there is nothing to tell, the
- * file is empty. A text is written over the one before, so after a crash the end of a longer one may follow it.
+ * file that was changed after its last batch would be taken for one that was put back.
+ *
+ * `lastSegment` is the sequence of the newest segment, from the second on. The log cannot witness that itself: without
+ * its last segment it looks like the whole log of an earlier day.
+ *
+ * If there is nothing to tell, the file is empty. A text is written over the one before, so after a crash the end of a
+ * longer one may follow it.
  *
  * @module
  */
@@ -28,24 +33,27 @@ export const CHANGED_AFTER_MS = 500;
 export interface LockNote {
   readonly pid: number;
   readonly notedMs: number;
+  readonly lastSegment?: number | undefined;
 }
 
-const NOTHING: LockNote = { pid: 0, notedMs: 0 };
+export const NO_NOTE: LockNote = { pid: 0, notedMs: 0 };
 const encoder = new TextEncoder();
 
-export function encodeLockText({ pid, notedMs }: LockNote): Uint8Array<ArrayBuffer> {
-  if (pid === 0 && notedMs === 0) return new Uint8Array(0);
-  const text = `${pid} ${notedMs}`;
+export function encodeLockText({ pid, notedMs, lastSegment }: LockNote): Uint8Array<ArrayBuffer> {
+  if (pid === 0 && notedMs === 0 && lastSegment === undefined) return new Uint8Array(0);
+  const text = `${pid} ${notedMs}${lastSegment === undefined ? "" : ` ${lastSegment}`}`;
   return encoder.encode(`${text} ${checksumOf(text)}\n`);
 }
 
 /** What a lock file tells; undefined if it holds anything that was never written. */
 export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
   // A text without a note is not synced, so a power loss may leave zeros.
-  if (bytes.every((byte) => byte === 0)) return NOTHING;
-  const [, text = "", pid, notedMs, checksum] =
-    /^((\d+) (\d+)) ([0-9a-f]{8})\n(?:[0-9a-f ]*\n)?$/.exec(new TextDecoder().decode(bytes)) ?? [];
-  return checksum === checksumOf(text) ? { pid: Number(pid), notedMs: Number(notedMs) } : undefined;
+  if (bytes.every((byte) => byte === 0)) return NO_NOTE;
+  const [, text = "", pid, notedMs, lastSegment, checksum] =
+    /^((\d+) (\d+)(?: (\d+))?) ([0-9a-f]{8})\n(?:[0-9a-f ]*\n)?$/.exec(new TextDecoder().decode(bytes)) ?? [];
+  if (checksum !== checksumOf(text)) return undefined;
+  const note = { pid: Number(pid), notedMs: Number(notedMs) };
+  return lastSegment === undefined ? note : { ...note, lastSegment: Number(lastSegment) };
 }
 
 function checksumOf(text: string): string {

@@ -32,7 +32,7 @@ export interface LogSettings {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "note">;
+  readonly lock: Pick<DirectoryLock, "note" | "noteSegment">;
   readonly owner: FileOwner;
   /** A segment that has reached this size is followed by a new one. */
   readonly segmentBytes: number;
@@ -372,6 +372,7 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
+    this.#settings.lock.noteSegment(sequence);
     for (const path of this.#voided.splice(0)) {
       // The name of a snapshot may be used again soon, so that has to go at once.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;

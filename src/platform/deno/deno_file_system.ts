@@ -12,7 +12,7 @@ import {
   type ReadFile,
 } from "../../storage/file_system.ts";
 import { crc32 } from "../../../packraft/crc32.ts";
-import { decodeLockText, encodeLockText, LOCK_FILE_NAME } from "../../storage/lock_file.ts";
+import { decodeLockText, encodeLockText, LOCK_FILE_NAME, NO_NOTE } from "../../storage/lock_file.ts";
 import { GarbageFiles } from "./garbage_files.ts";
 import { RenamedFile } from "./renamed_file.ts";
 
@@ -146,12 +146,11 @@ export class DenoFileSystem implements FileSystem {
         if (!file.tryLockSync(true)) {
           throw new FileSystemError("locked", "lock", lockPath, describeHolder(lockPath));
         }
-        // The text only serves the error message of the next process. The lock itself is the kernel's and ends with
-        // this process.
-        let notedMs = decodeLockText(Deno.readFileSync(lockPath))?.notedMs ?? 0;
+        // The text only tells the next process something. The lock itself is the kernel's and ends with this process.
+        let { notedMs, lastSegment } = decodeLockText(Deno.readFileSync(lockPath)) ?? NO_NOTE;
         const write = (pid: number) => {
           // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
-          const text = encodeLockText({ pid, notedMs });
+          const text = encodeLockText({ pid, notedMs, lastSegment });
           file.seekSync(0, Deno.SeekMode.Start);
           writeAll(file, text);
           file.truncateSync(text.length);
@@ -167,6 +166,17 @@ export class DenoFileSystem implements FileSystem {
               notedMs = Date.now();
               write(Deno.pid);
             }),
+          get lastSegment() {
+            return lastSegment;
+          },
+          noteSegment(sequence) {
+            lastSegment = sequence;
+            try {
+              write(Deno.pid);
+            } catch {
+              // The next note, or the stop, writes it again.
+            }
+          },
           close: () => {
             this.#garbage.finish(); // files must not vanish under whoever has the lock next
             try {

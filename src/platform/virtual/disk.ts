@@ -18,7 +18,7 @@ import {
   FileSystemError,
   type ReadFile,
 } from "../../storage/file_system.ts";
-import { decodeLockText, encodeLockText, LOCK_FILE_NAME } from "../../storage/lock_file.ts";
+import { decodeLockText, encodeLockText, LOCK_FILE_NAME, NO_NOTE } from "../../storage/lock_file.ts";
 import {
   type DiskFaultCounts,
   type DiskFaults,
@@ -184,9 +184,9 @@ export class SimDisk implements FileSystem {
     if (this.#locks.has(path)) throw new FileSystemError("locked", "lock", path, "by another process");
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     const file = this.#find(lockPath) ?? this.#create(lockPath);
-    let notedMs = decodeLockText(file.bytes())?.notedMs ?? 0;
+    let { notedMs, lastSegment } = decodeLockText(file.bytes()) ?? NO_NOTE;
     const write = (pid: number) => {
-      this.#replace(file, encodeLockText({ pid, notedMs }));
+      this.#replace(file, encodeLockText({ pid, notedMs, lastSegment }));
       if (notedMs > 0) file.sync();
     };
     write(1 + this.#life);
@@ -196,6 +196,13 @@ export class SimDisk implements FileSystem {
       },
       note: () => {
         notedMs = this.nowMs();
+        write(1 + this.#life);
+      },
+      get lastSegment() {
+        return lastSegment;
+      },
+      noteSegment: (sequence) => {
+        lastSegment = sequence;
         write(1 + this.#life);
       },
       close: () => {
