@@ -40,6 +40,8 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
     `node ${node} drafty ${VERSION} starts (process ${Deno.pid}): cluster "${config.clusterId}" (${config.source}), ` +
       `data ${dataDirectory}`,
   );
+  signals.onDebuggerClosed = () =>
+    log(`node ${node} has closed the debugger that Deno opens on SIGUSR1; for a fuller log, send SIGUSR2`);
   try {
     const { reason, error } = await runToItsEnd(options, join, {
       credentials,

@@ -27,6 +27,13 @@ const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
  */
 const BORNE_SIGNALS = ["SIGHUP", "SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
 
+/**
+ * On SIGUSR1 Deno opens its debugger at 127.0.0.1:9229, whatever the permissions are, and with `--quiet` without a word.
+ * Every user of the machine could run code in the node through it. Nothing prevents that, and nothing says when it has
+ * happened. So the node closes the debugger after each of these pauses.
+ */
+const DEBUGGER_PAUSES_MS = [0, 20, 200] as const;
+
 export type StopSignal = keyof typeof STOP_EXIT_CODES;
 
 /** Makes signals end the process where the system does not do so. For commands that leave nothing behind. */
@@ -54,12 +61,18 @@ export class StopSignals implements Disposable {
   readonly #asked = Promise.withResolvers<StopSignal>();
   readonly #listeners: (readonly [Deno.Signal, () => void])[];
   #isAsked = false;
+  /** Called when a SIGUSR1 has been undone. */
+  onDebuggerClosed: () => void = () => {};
 
   constructor() {
     const stops = (Object.keys(STOP_EXIT_CODES) as StopSignal[]).map((signal) =>
       [signal, () => this.#handleSignal(signal)] as const
     );
-    this.#listeners = [...stops, ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const)];
+    this.#listeners = [
+      ...stops,
+      ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const),
+      ["SIGUSR1", () => void this.#closeDebugger()],
+    ];
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
 
@@ -71,6 +84,15 @@ export class StopSignals implements Disposable {
   /** Removes the handlers. */
   [Symbol.dispose](): void {
     for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
+  }
+
+  async #closeDebugger(): Promise<void> {
+    const { close } = await import("node:inspector");
+    for (const pauseMs of DEBUGGER_PAUSES_MS) {
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      close();
+    }
+    this.onDebuggerClosed();
   }
 
   #handleSignal(signal: StopSignal): void {

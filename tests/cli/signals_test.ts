@@ -7,6 +7,7 @@ import { clusterToml } from "../../src/cli/local_cluster.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { DraftyClient, OutcomeUnknownError, type ServerAddress } from "../../src/client/mod.ts";
 import { programCommand } from "../chaos/program.ts";
+import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -134,6 +135,29 @@ signalTest(
     assertStringIncludes(node.said, "node 1 ends: SIGINT");
   },
 );
+
+/** Where Deno opens its debugger. */
+const DEBUGGER = { hostname: "127.0.0.1", port: 9229 };
+
+function isDebuggerOpen(): Promise<boolean> {
+  return Deno.connect(DEBUGGER).then((connection) => (connection.close(), true), () => false);
+}
+
+Deno.test({
+  name: named("SIGUSR1 leaves no debugger open, through which every user of the machine could run code"),
+  // The debugger of another program may have the port.
+  ignore: !isAllowed || await isDebuggerOpen(),
+  async fn() {
+    await using node = new Node([]);
+    await node.until(/ to leader/);
+    await sleep(1_000); // Deno heeds the signal only when it has run for half a second
+    await node.signal("SIGUSR1");
+    await node.until(/has closed the debugger/);
+    await eventually("the port of the debugger to close", PATIENCE_MS, async () => !await isDebuggerOpen());
+    await node.signal("SIGTERM");
+    assertEquals(await node.ended(), 0, node.said);
+  },
+});
 
 signalTest(
   "a node goes on where nobody takes the line that it prints when it listens",
