@@ -51,3 +51,17 @@ Deno.test("a follower that hears its leader is not ready if it cannot learn what
     "node 2 hears its leader, node 1, but is far behind it or is not heard by it",
   );
 });
+
+Deno.test("a leader that hears all voters is not ready if they store nothing, as with full disks", () => {
+  const waiting = { waitingWrites: 1, oldestWriteIndex: 58, lastLogIndex: 58, durableIndex: 58 };
+  assertEquals(
+    unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000 })),
+    "node 1 leads, but no majority has stored entry 58 for 8.0 s",
+  );
+  assertEquals(unreadinessOf(leader({ ...waiting, oldestWriteMs: 2_000 })), undefined);
+  assertEquals(unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000, commitIndex: 58 })), undefined);
+  assertEquals(
+    unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000, electionTimeoutMs: 10_000 })),
+    undefined,
+  );
+});
