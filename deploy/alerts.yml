@@ -11,6 +11,15 @@ groups:
           summary: "{{ $labels.instance }} does not answer. The others serve on while they are a majority."
           action: "Start the node, and look at the last lines of its log."
 
+      - alert: DraftyClusterDown
+        # Then no node is left to say that it knows no leader.
+        expr: max(up{job="drafty"}) == 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "No node answers. Unless only Prometheus is cut off, nothing is served."
+          action: "drafty explain says why each does not. Start them with their own directories."
+
       - alert: DraftyNoLeader
         expr: drafty_leader == 0
         for: 30s

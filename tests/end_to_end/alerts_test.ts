@@ -143,6 +143,17 @@ testOnProcesses("a follower that is gone is a ticket; when a majority is, somebo
   await assertAlerts(cluster.scrapes, "DraftyNoLeader", "DraftyNodeDown");
 }, problem);
 
+testOnProcesses(
+  "when all nodes are gone, none can say that nobody leads: somebody is woken too",
+  async () => {
+    await using cluster = await WatchedCluster.begin(1);
+    await cluster.stop(1);
+    await cluster.scrape();
+    await assertAlerts(cluster.scrapes, "DraftyClusterDown", "DraftyNodeDown");
+  },
+  problem,
+);
+
 testOnProcesses("a leader that changes again and again", async () => {
   await using cluster = await WatchedCluster.begin(3);
   for (let i = 0; i < 5; i++) {
