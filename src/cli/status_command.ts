@@ -83,10 +83,12 @@ function leaderless(statuses: readonly NodeStatus[]): string | undefined {
 function troubleOf(statuses: readonly NodeStatus[], committed: number): string | undefined {
   const members = statuses.filter(({ member }) => member !== null);
   if (members.length === 0) return "no member answers";
-  for (const { node, reachable, role, leader, lastApplied } of members) {
+  for (const { node, reachable, role, leader, lastApplied, isDiskFull } of members) {
     if (!reachable) return `node ${node} is down`;
     if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
     if (leader === null) return `node ${node} knows no leader`;
+    // Such a node applies what it could not store, so it does not seem to lag.
+    if (isDiskFull) return `the disk of node ${node} is full`;
     const missing = committed - (lastApplied ?? 0);
     if (missing > 0) return `node ${node} lags by ${missing} entries`;
   }

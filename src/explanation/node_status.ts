@@ -45,6 +45,8 @@ export interface NodeStatus {
   readonly bytes: number | null;
   /** The free space on the disk of the data directory, in bytes. */
   readonly freeBytes: number | null;
+  /** Whether it cannot write. A limit or a quota can cause that on a disk with free space. */
+  readonly isDiskFull: boolean | null;
 }
 
 /** What a node reports about its process, its machine and its data. */
@@ -116,6 +118,7 @@ function statusFrom(
     keys: host === undefined ? null : keyCountOf(host),
     bytes: host?.dataBytes ?? null,
     freeBytes: host === undefined || (host.freeBytes === 0 && !isDiskFull) ? null : host.freeBytes,
+    isDiskFull,
   };
 }
 
@@ -151,4 +154,5 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   keys: null,
   bytes: null,
   freeBytes: null,
+  isDiskFull: null,
 };

@@ -111,6 +111,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: 2,
     bytes: 300,
     free_bytes: 41_000_000_000,
+    is_disk_full: false,
   });
   assertEquals(second, {
     node: 2,
@@ -133,6 +134,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: null,
     bytes: null,
     free_bytes: null,
+    is_disk_full: null,
   });
   assertEquals([third.member, seventh.member, seventh.leader], ["learner", null, null]);
 });
@@ -203,6 +205,25 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
     out: "",
     err: "drafty: --wait forever is nothing to wait for; give healthy or leader\n",
   });
+});
+
+statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
+  first.handler = (request) => answerOf(request, leader({ isDiskFull: true }));
+  const server = nameOf(first.address);
+  const { exitCode, err } = await run(
+    "client",
+    "--server",
+    server,
+    "status",
+    "--wait",
+    "healthy",
+    "--timeout",
+    "1s",
+  );
+  assertEquals([exitCode, err], [
+    8,
+    "drafty: the disk of node 1 is full after 1.0 s: drafty explain says why\n",
+  ]);
 });
 
 statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
