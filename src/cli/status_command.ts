@@ -42,7 +42,10 @@ export async function status(context: ActionContext): Promise<number> {
     );
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     committed = committedBy(statuses);
-    statuses = await ask(context, Math.max(1, deadlineMs - performance.now()));
+    const leftMs = Math.max(1, deadlineMs - performance.now());
+    const latest = await ask(context, leftMs);
+    // The last looks are short. A node that is too far away or too busy for them is not down.
+    if (leftMs >= MAX_WAIT_MS || answersIn(latest) >= answersIn(statuses)) statuses = latest;
   }
   io.out(
     isJson
@@ -67,6 +70,12 @@ async function ask({ targets, isForOne, credentials }: ActionContext, leftMs: nu
   return isForOne
     ? await Promise.all(targets.map((target) => statusOf(target, asking)))
     : await clusterStatuses(targets, asking);
+}
+
+/** Each node is asked two questions, and the second gives its version. */
+function answersIn(statuses: readonly NodeStatus[]): number {
+  return statuses.filter(({ reachable }) => reachable).length +
+    statuses.filter(({ version }) => version !== null).length;
 }
 
 // ------------------------------------------------------------------------------------------ verdicts

@@ -226,6 +226,29 @@ statusTest("client status --wait healthy goes on waiting while a disk is full", 
   ]);
 });
 
+statusTest(
+  "client status --wait does not call a node down that had too little time at the end",
+  async ({ first }) => {
+    // The first look has two questions. No later one is answered, as if the node were far away.
+    let asked = 0;
+    first.handler = (request) =>
+      asked++ < 2 ? answerOf(request, report(1, { leader: 0, role: "candidate" })) : "silence";
+    const server = nameOf(first.address);
+    const { out, err } = await run(
+      "client",
+      "--server",
+      server,
+      "status",
+      "--wait",
+      "leader",
+      "--timeout",
+      "1s",
+    );
+    assertEquals(cellsOf(out)[1]?.[1], "candidate");
+    assertEquals(err, "drafty: no leader is known after 1.0 s: drafty explain says why\n");
+  },
+);
+
 statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
   const wide = cellsOf((await run(...args)).out).slice(0, -1);
