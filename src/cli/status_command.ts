@@ -90,6 +90,9 @@ function leaderless(statuses: readonly NodeStatus[]): string | undefined {
 
 /** Why these nodes are not well; undefined if one leads, and all others follow it and have the committed entries. */
 function troubleOf(statuses: readonly NodeStatus[], committed: number): string | undefined {
+  const [one, ...others] = statuses.filter(({ clusterUid }) => clusterUid !== null);
+  const stranger = others.find(({ clusterUid }) => clusterUid !== one?.clusterUid);
+  if (stranger !== undefined) return `nodes ${one?.node} and ${stranger.node} belong to different clusters`;
   const members = statuses.filter(({ member }) => member !== null);
   if (members.length === 0) return "no member answers";
   for (const { node, reachable, role, leader, lastApplied, isDiskFull } of members) {

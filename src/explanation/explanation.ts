@@ -13,6 +13,7 @@ import type { ClusterReports, NodeReport } from "./cluster_reports.ts";
 import { ClusterView, shownMissing } from "./cluster_view.ts";
 import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
+import { explainMixed } from "./mixed_explanation.ts";
 import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./waiting_explanation.ts";
 import { remedyOf } from "./silence.ts";
@@ -21,6 +22,8 @@ import { remedyOf } from "./silence.ts";
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
   const view = new ClusterView(cluster, advise);
   if (view.reports.length === 0) return [noAnswer(cluster)];
+  const mixed = explainMixed(view.reports);
+  if (mixed.length > 0) return asText(mixed);
   const { leader } = view;
   const sentences = leader === undefined
     ? [...explainNoLeader(view), ...explainDisks(view.reports), ...explainMembership(view)]
@@ -37,6 +40,8 @@ export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser)
 export function explainNode(cluster: ClusterReports, node: number, advise?: ClusterAdviser): string[] {
   const view = new ClusterView(cluster, advise);
   if (view.reports.length === 0) return [noAnswer(cluster)];
+  const mixed = explainMixed(view.reports);
+  if (mixed.length > 0) return asText(mixed);
   const { leader } = view;
   const report = view.reportOf(node);
   if (leader !== undefined && leader === report) {

@@ -249,6 +249,28 @@ statusTest(
   },
 );
 
+statusTest("client status --wait healthy does not take two clusters for one", async ({ config, first }) => {
+  const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
+  first.handler = (request) => {
+    const answer = answerOf(request, leader({ configuration, followers: [] }));
+    return answer.type === "StatusResponse" ? { ...answer, clusterUid: configuration.clusterUid } : answer;
+  };
+  const { exitCode, err } = await run(
+    "client",
+    "--config",
+    config,
+    "status",
+    "--wait",
+    "healthy",
+    "--timeout",
+    "1s",
+  );
+  assertEquals([exitCode, err], [
+    8,
+    "drafty: nodes 1 and 7 belong to different clusters after 1.0 s: drafty explain says why\n",
+  ]);
+});
+
 statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
   const wide = cellsOf((await run(...args)).out).slice(0, -1);
