@@ -56,6 +56,58 @@ export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
   return lastSegment === undefined ? note : { ...note, lastSegment: Number(lastSegment) };
 }
 
+/** Replaces the text of a lock file; durably if `mustSync`. */
+type WriteText = (text: Uint8Array, mustSync: boolean) => void;
+
+/** Keeps the text of a lock file while the lock is held. What earlier holders have noted stays. */
+export class LockNotes {
+  notedMs: number;
+  lastSegment: number | undefined;
+  #pid: number;
+  readonly #nowMs: () => number;
+  readonly #writeText: WriteText;
+
+  constructor(found: Uint8Array, pid: number, nowMs: () => number, writeText: WriteText) {
+    const { notedMs, lastSegment } = decodeLockText(found) ?? NO_NOTE;
+    this.notedMs = notedMs;
+    this.lastSegment = lastSegment;
+    this.#pid = pid;
+    this.#nowMs = nowMs;
+    this.#writeText = writeText;
+    this.#write();
+  }
+
+  note(): void {
+    this.notedMs = this.#nowMs();
+    this.#write();
+  }
+
+  noteSegment(sequence: number): void {
+    this.lastSegment = sequence;
+    this.#tryToWrite(); // else the next note, or the stop, writes it
+  }
+
+  /** Says that nobody holds the lock. */
+  leave(): void {
+    this.#pid = 0;
+    this.#tryToWrite(); // else it names a process that is gone, which misleads nobody: the lock is free
+  }
+
+  #write(): void {
+    const { notedMs, lastSegment } = this;
+    // The time must not be lost with the power.
+    this.#writeText(encodeLockText({ pid: this.#pid, notedMs, lastSegment }), notedMs > 0);
+  }
+
+  #tryToWrite(): void {
+    try {
+      this.#write();
+    } catch {
+      // The callers say why that does no harm.
+    }
+  }
+}
+
 function checksumOf(text: string): string {
   return crc32(encoder.encode(text)).toString(16).padStart(8, "0");
 }

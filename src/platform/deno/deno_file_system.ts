@@ -12,7 +12,7 @@ import {
   type ReadFile,
 } from "../../storage/file_system.ts";
 import { crc32 } from "../../../packraft/crc32.ts";
-import { decodeLockText, encodeLockText, LOCK_FILE_NAME, NO_NOTE } from "../../storage/lock_file.ts";
+import { decodeLockText, LOCK_FILE_NAME, LockNotes } from "../../storage/lock_file.ts";
 import { GarbageFiles } from "./garbage_files.ts";
 import { RenamedFile } from "./renamed_file.ts";
 
@@ -147,47 +147,26 @@ export class DenoFileSystem implements FileSystem {
           throw new FileSystemError("locked", "lock", lockPath, describeHolder(lockPath));
         }
         // The text only tells the next process something. The lock itself is the kernel's and ends with this process.
-        let { notedMs, lastSegment } = decodeLockText(Deno.readFileSync(lockPath)) ?? NO_NOTE;
-        const write = (pid: number) => {
-          // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
-          const text = encodeLockText({ pid, notedMs, lastSegment });
-          file.seekSync(0, Deno.SeekMode.Start);
-          writeAll(file, text);
-          file.truncateSync(text.length);
-          if (notedMs > 0) file.syncDataSync(); // the time must not be lost with the power
-        };
-        write(Deno.pid);
-        return {
-          get notedMs() {
-            return notedMs;
-          },
-          note: () =>
+        const notes = new LockNotes(
+          Deno.readFileSync(lockPath),
+          Deno.pid,
+          Date.now,
+          (text, mustSync) =>
             attempt("note", lockPath, () => {
-              notedMs = Date.now();
-              write(Deno.pid);
+              // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
+              file.seekSync(0, Deno.SeekMode.Start);
+              writeAll(file, text);
+              file.truncateSync(text.length);
+              if (mustSync) file.syncDataSync();
             }),
-          get lastSegment() {
-            return lastSegment;
-          },
-          noteSegment(sequence) {
-            lastSegment = sequence;
-            try {
-              write(Deno.pid);
-            } catch {
-              // The next note, or the stop, writes it again.
-            }
-          },
+        );
+        return Object.assign(notes, {
           close: () => {
             this.#garbage.finish(); // files must not vanish under whoever has the lock next
-            try {
-              write(0);
-            } catch {
-              // If the text stays, it names a process that is gone. That misleads nobody, because the lock is free.
-            } finally {
-              file.close();
-            }
+            notes.leave();
+            file.close();
           },
-        };
+        });
       } catch (error) {
         file.close();
         throw error;

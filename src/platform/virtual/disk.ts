@@ -18,7 +18,7 @@ import {
   FileSystemError,
   type ReadFile,
 } from "../../storage/file_system.ts";
-import { decodeLockText, encodeLockText, LOCK_FILE_NAME, NO_NOTE } from "../../storage/lock_file.ts";
+import { LOCK_FILE_NAME, LockNotes } from "../../storage/lock_file.ts";
 import {
   type DiskFaultCounts,
   type DiskFaults,
@@ -184,33 +184,17 @@ export class SimDisk implements FileSystem {
     if (this.#locks.has(path)) throw new FileSystemError("locked", "lock", path, "by another process");
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     const file = this.#find(lockPath) ?? this.#create(lockPath);
-    let { notedMs, lastSegment } = decodeLockText(file.bytes()) ?? NO_NOTE;
-    const write = (pid: number) => {
-      this.#replace(file, encodeLockText({ pid, notedMs, lastSegment }));
-      if (notedMs > 0) file.sync();
-    };
-    write(1 + this.#life);
-    const lock: DirectoryLock = {
-      get notedMs() {
-        return notedMs;
-      },
-      note: () => {
-        notedMs = this.nowMs();
-        write(1 + this.#life);
-      },
-      get lastSegment() {
-        return lastSegment;
-      },
-      noteSegment: (sequence) => {
-        lastSegment = sequence;
-        write(1 + this.#life);
-      },
+    const notes = new LockNotes(file.bytes(), 1 + this.#life, () => this.nowMs(), (text, mustSync) => {
+      this.#replace(file, text);
+      if (mustSync) file.sync();
+    });
+    const lock: DirectoryLock = Object.assign(notes, {
       close: () => {
         if (this.#locks.get(path) !== lock) return;
-        write(0);
+        notes.leave();
         this.#locks.delete(path);
       },
-    };
+    });
     this.#locks.set(path, lock);
     return lock;
   }
