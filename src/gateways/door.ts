@@ -83,10 +83,11 @@ export async function openDoor(
   const callers = new Callers(node.access, isInsecure);
   const metrics = new DatabaseMetrics();
   const trouble = new TroubleLog(node.tell, () => performance.now());
+  const furtherConnections = { count: 0 };
   const databases = plan.hasDatabases
     ? new KvConnectGateway({
       callers,
-      storeFor: (token) => new ClusterStore(own.address, platform, token, limits),
+      storeFor: (token) => new ClusterStore(own.address, platform, token, limits, furtherConnections),
       databaseId: await databaseIdOf(clusterId),
       shares: memorySharesOf(limits.memoryBytes, machineBytes()),
       limits,

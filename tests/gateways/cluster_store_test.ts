@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { assertEquals, assertInstanceOf } from "@std/assert";
+import { assertEquals, assertInstanceOf, assertStringIncludes } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { Refusal } from "../../src/gateways/http/mod.ts";
 import { ClusterStore } from "../../src/gateways/kv_connect/cluster_store.ts";
 import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
 import { FakeTime } from "../client/fake_time.ts";
@@ -52,5 +53,36 @@ Deno.test("a connection gets no more watches than the limits of the node let it 
     assertEquals(connectionCount, 3);
     store.close();
     await ended;
+  }
+});
+
+Deno.test("the watches of all tokens together leave connections to reads, writes and other clients", async () => {
+  for (const lowered of [{ connectionsPerAddress: 8 }, { clientConnections: 8 }]) {
+    const time = new FakeTime();
+    let connectionCount = 0;
+    time.connect = () => new Promise<never>(() => connectionCount++);
+    const limits = { ...DEFAULT_LIMITS, subscriptions: 1, ...lowered };
+    const further = { count: 0 };
+    const refusals: unknown[] = [];
+    const watching = async (token: string, count: number) => {
+      const store = new ClusterStore({ host: "node", port: 1 }, time, token, limits, further);
+      const { signal } = new AbortController();
+      const watches = Array.from({ length: count }, (_, key) => {
+        return store.watch("default", [Uint8Array.of(key)], signal).next().catch((error) =>
+          refusals.push(error)
+        );
+      });
+      await time.pass(1);
+      return () => (store.close(), Promise.all(watches));
+    };
+    const ends = [await watching("a", 4), await watching("b", 4)];
+    assertEquals([connectionCount, refusals.length], [6, 2]);
+    assertInstanceOf(refusals[0], Refusal);
+    assertStringIncludes(refusals[0].message, "limits.subscriptions");
+    for (const end of ends) await end();
+    // Those that have ended have made room.
+    const end = await watching("c", 5);
+    assertEquals(connectionCount, 11);
+    await end();
   }
 });

@@ -47,6 +47,8 @@ export class ClusterStore implements ConnectStore {
   readonly #calls: StoreCalls;
   readonly #forWatches: WatchConnection[] = [];
   readonly #watchesPerConnection: number;
+  readonly #further: { count: number };
+  readonly #maxFurther: number;
   readonly #shortReads = new TaskQueue(SHORT_READ_ENTRIES);
   readonly #lists = new TaskQueue(LIST_ENTRIES);
   readonly #reads: Gathering;
@@ -57,15 +59,20 @@ export class ClusterStore implements ConnectStore {
    * @param node the node that serves the reads and knows the leader
    * @param token whose store it is, if the cluster wants to know
    * @param limits those of the node
+   * @param further counts the connections that carry watches, beyond the first of a store; all stores of a node share it
    */
   constructor(
     node: ServerAddress,
     platform: ClientPlatform,
     token?: string,
     limits: Limits = DEFAULT_LIMITS,
+    further = { count: 0 },
   ) {
     // A watch is a request in flight for as long as it lasts. The request that ends one needs room too.
     this.#watchesPerConnection = Math.min(limits.subscriptions, limits.requestsInFlight - 1) || 1;
+    this.#further = further;
+    // The node never closes a connection with a watch. If watches took all, it would turn away every read and write.
+    this.#maxFurther = Math.floor(Math.min(limits.clientConnections, limits.connectionsPerAddress) / 2);
     this.#token = token;
     this.#node = node;
     this.#platform = platform;
@@ -91,6 +98,8 @@ export class ClusterStore implements ConnectStore {
     signal: AbortSignal,
   ): AsyncGenerator<void, void> {
     const connection = this.#connectionForWatch();
+    const isFurther = connection !== this.#forWatches[0];
+    if (isFurther && connection.count === 0) this.#countFurther();
     connection.count++;
     try {
       const watch = { space, keys, ranges: [], afterVersion: 0 };
@@ -106,6 +115,7 @@ export class ClusterStore implements ConnectStore {
       throw error instanceof NotNowError ? new Refusal("overloaded", error.message) : failureOf(error);
     } finally {
       connection.count--;
+      if (isFurther && connection.count === 0) this.#further.count--;
     }
   }
 
@@ -130,6 +140,17 @@ export class ClusterStore implements ConnectStore {
     const connection = { calls: this.#newCalls(), count: 0 };
     this.#forWatches.push(connection);
     return connection;
+  }
+
+  #countFurther(): void {
+    if (this.#further.count >= this.#maxFurther) {
+      throw new Refusal(
+        "overloaded",
+        `watches fill ${this.#maxFurther} more connections of this node, ${this.#watchesPerConnection} on each; ` +
+          "watch less, or raise limits.subscriptions and limits.requests_in_flight",
+      );
+    }
+    this.#further.count++;
   }
 
   #newCalls(): StoreCalls {
