@@ -22,7 +22,7 @@ export class Entry {
   readonly version: string;
   /** When the pair goes by the wall clock; undefined if it has no such end. */
   readonly expiresAt: Date | undefined;
-  /** The time that the pair has left, in ms; undefined if it has no such end. */
+  /** The time that the pair had left at the last write to any key, in ms; undefined if it has no such end. */
   readonly ttlMs: number | undefined;
 
   /** Made from a pair as the store sent it. */
