@@ -41,8 +41,8 @@ export class Conversation implements StreamUser, PacketUser {
     this.#client = client;
     this.#user = user;
     const onTooLong = (transactionId: string, frameBytes: number) => {
-      // No request has paused the reading, so refusals that nobody reads would pile up. The client asks again.
-      if (client.hasRoomForMore) user.refuse(transactionId, frameTooLong(frameBytes, maxFrameBytes));
+      user.refuse(transactionId, frameTooLong(frameBytes, maxFrameBytes));
+      this.#intake.noteSkipped();
     };
     // The replica copies what it keeps of a request. So the next read may overwrite the request.
     const reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
@@ -73,6 +73,13 @@ export class Conversation implements StreamUser, PacketUser {
   handle({ family, envelope, message }: Packet): boolean {
     if (family !== "request") return true; // the reader accepts no other
     if (this.#user.handle(message, envelope.transactionId)) return true;
+    this.#user.whenRoom(this.#intake.resume);
+    return false;
+  }
+
+  /** Without a break, refusals that nobody reads would pile up. */
+  goesOnAfterSkip(): boolean {
+    if (this.#client.hasRoomForMore) return true;
     this.#user.whenRoom(this.#intake.resume);
     return false;
   }

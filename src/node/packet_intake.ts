@@ -69,6 +69,8 @@ export interface PacketUser {
    * read have been taken. Returns false to get no more packets before {@linkcode PacketIntake.resume}.
    */
   handle(packet: Packet): boolean;
+  /** Called at the end of a read in which the reader has passed over a frame. Returns false for a break, as `handle`. */
+  goesOnAfterSkip?(): boolean;
   /**
    * Called after each read, and when the rest of a read must wait: whether it completed a frame, and how many
    * bytes of an incomplete frame wait.
@@ -88,6 +90,7 @@ export class PacketIntake {
   /** The size of the last read, and whether it completed a frame. */
   #cameBytes = 0;
   #isWhole = false;
+  #hasSkipped = false;
   /** Whether the last read has emptied the socket. */
   #isCaughtUp = true;
   #promptLeft = 0;
@@ -124,6 +127,11 @@ export class PacketIntake {
     this.#isWhole = false;
     this.#reader.push(buffer.subarray(0, byteCount));
     this.resume();
+  }
+
+  /** The reader has passed over a frame that was too long. That one is whole too, though it gave no packet. */
+  noteSkipped(): void {
+    this.#isWhole = this.#hasSkipped = true;
   }
 
   /** Continues after the user had asked for a break. */
@@ -168,7 +176,9 @@ export class PacketIntake {
       this.#isWhole = true;
       if (!this.#user.handle(packet) || this.#isClosed) return false;
     }
-    return true;
+    if (!this.#hasSkipped) return true;
+    this.#hasSkipped = false;
+    return this.#user.goesOnAfterSkip?.() ?? true;
   }
 
   /** Stops reading, and gives back the buffers at once. */
