@@ -126,7 +126,8 @@ export class PacketReader {
   end(): void {
     if (this.pendingBytes === 0) return;
     const wanted = this.#wholeBytes === 0 ? `at least ${FRAME_HEADER_BYTES}` : this.#wholeBytes;
-    const error = new PackraftError("truncated", `incomplete frame: ${this.pendingBytes} of ${wanted} B`);
+    const cameBytes = this.#skipped ? this.#wholeBytes - this.#skipped.leftBytes : this.pendingBytes;
+    const error = new PackraftError("truncated", `incomplete frame: ${cameBytes} of ${wanted} B`);
     this.#die(error);
     throw error;
   }

@@ -46,3 +46,8 @@ Deno.test("such a frame is an error if it is damaged, cut off, or longer than th
   new DataView(frame.buffer).setUint32(8, MAX_FRAME_BYTES);
   assertEquals(codeOf(frame), "badFrameLength");
 });
+
+Deno.test("of such a frame that is cut off, the error says how much has come", () => {
+  const frame = frameOf("1", 200);
+  assertThrows(() => read(frame.subarray(0, 150), 100), PackraftError, `150 of ${frame.length} B`);
+});
