@@ -235,6 +235,9 @@ certTest(
         Deno.writeTextFileSync(path, odd);
         assertEquals(take(), usual);
       }
+      // The request for a certificate is none, though it begins with the same words.
+      Deno.writeTextFileSync(path, HOME.cert.replaceAll("CERTIFICATE", "CERTIFICATE REQUEST") + text);
+      assertEquals(take(), usual);
       Deno.writeTextFileSync(path, text + HOME.cert.slice(0, 100));
       assertThrows(take, DraftyError, `${path} has a certificate without its end`);
       Deno.writeTextFileSync(path, text);

@@ -113,7 +113,7 @@ function belongs(key: string, own: X509Certificate): boolean {
 function certificatesAt(path: string): string {
   const text = textOf(path);
   const pems = pemsIn(text);
-  if (text.split("-----BEGIN CERTIFICATE").length - 1 > pems.length) {
+  if (text.split(/-----BEGIN CERTIFICATE(?! REQUEST)/).length - 1 > pems.length) {
     throw new CredentialsError(`${path} has a certificate without its end; copy the whole file again`);
   }
   return pems.map((pem) => `${pem}\n`).join("");
