@@ -13,11 +13,17 @@ import {
 import { decodeCommand, isSingleWrite, textOfCommand } from "../kv/mod.ts";
 import { LoggedCommand } from "../machine/mod.ts";
 import { neededVersionOf, type Replica, shown } from "../replica/mod.ts";
+import { startOf } from "../replica/short_text.ts";
 
 /** More entries at once would take long, and nobody would read them. */
 const MAX_ENTRIES = 1_000;
 /** The node hears nobody while it reads from its disk. */
 const MAX_READ_BYTES = 8 * 1024 * 1024;
+/**
+ * One entry can make a thousand changes. No line is longer than this, and none is added once there is this much. A
+ * character has up to 3 B, so all lines fit into one answer: a longer answer would end the node.
+ */
+const MAX_CHARACTERS = 160_000;
 
 /**
  * The entries from `from` to `upTo`, as far as the log has them. A last line says how to see those that are left out.
@@ -35,7 +41,7 @@ export function entryLines(
   const readable = first > log.loadedAfter
     ? log.lastIndex
     : log.spanOfBytes(first, MAX_READ_BYTES, MAX_ENTRIES).upTo;
-  const last = Math.min(
+  let last = Math.min(
     upTo,
     readable === log.loadedAfter ? log.lastIndex : readable,
     first + MAX_ENTRIES - 1,
@@ -50,9 +56,13 @@ export function entryLines(
   }
   const read = replica.readEntries(first - 1, last);
   if ("problem" in read) return [...lines, `entries ${first} to ${last} cannot be read: ${read.problem}`];
+  let characters = 0;
   for (const entry of allSinglesOf(read.entries)) {
     if (entry.index < first || entry.index > last) continue; // a batch may begin before, or end after
-    lines.push(`${entry.index}, term ${entry.term}: ${contentOf(entry, replica.store.machine.name)}`);
+    const line = `${entry.index}, term ${entry.term}: ${contentOf(entry, replica.store.machine.name)}`;
+    lines.push(line.length > MAX_CHARACTERS ? `${startOf(line, MAX_CHARACTERS)}…` : line);
+    characters += line.length;
+    if (characters >= MAX_CHARACTERS) last = entry.index;
   }
   if (last < Math.min(upTo, log.lastIndex)) lines.push(`there is more: log ${last + 1} ${upTo}`);
   return lines.length === 0 ? ["there are no such entries"] : lines;

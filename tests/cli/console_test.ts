@@ -10,6 +10,7 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { permitted, run, runWith } from "./capture.ts";
+import { atomic, mutation } from "../kv/store_commands.ts";
 import { untilLeads } from "../node/loopback.ts";
 import { TypedTerminal } from "./typed_terminal.ts";
 
@@ -101,6 +102,17 @@ consoleTest(
     assertStringIncludes(first, "there is more: log 12 15\n");
     assertEquals(indexesIn(first), [3, 4, 5, 6, 7, 8, 9, 10, 11]);
     assertEquals(indexesIn(await type("log", "12", "15")), [12, 13, 14, 15]);
+  },
+);
+
+consoleTest(
+  "entries that are too long for one answer are shown some at a time, and the node lives",
+  async ({ client, type }) => {
+    const long = (text: string) => text.padEnd(40, "\x01");
+    const sets = Array.from({ length: 1_000 }, (_, n) => mutation("set", long(`${n}`), long("")));
+    for (let index = 4; index <= 6; index++) await client.submit(atomic(sets));
+    assertMatch(await type("log"), /\n3, term 1: .*\n4, term 1: set "0.*…\nthere is more: log 5 6\n$/);
+    assertMatch(await type("log", "6", "6"), /^6, term 1: set "0.*…\n$/);
   },
 );
 
