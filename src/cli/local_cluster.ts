@@ -13,7 +13,6 @@ const HOST = "127.0.0.1";
 /** How many lines of a node's log are kept, to show them if something fails. */
 const KEPT_LOG_LINES = 20;
 const EXIT_INTERRUPTED = 130;
-const INTERRUPTS = ["SIGINT", "SIGTERM"] as const;
 
 /** A node that may or may not run. */
 export interface LocalNode {
@@ -179,15 +178,26 @@ export async function inLocalCluster(
   const folder = Deno.makeTempDirSync({ prefix });
   const interruption = Promise.withResolvers<number>();
   const interrupt = () => interruption.resolve(EXIT_INTERRUPTED);
-  for (const signal of INTERRUPTS) Deno.addSignalListener(signal, interrupt);
+  const signals = interrupts();
+  for (const signal of signals) Deno.addSignalListener(signal, interrupt);
   const cluster = new LocalCluster(folder, nodeCount, selfCommand, options);
   try {
     return await Promise.race([use(cluster, folder), interruption.promise]);
   } finally {
-    for (const signal of INTERRUPTS) Deno.removeSignalListener(signal, interrupt);
+    // A terminal that hangs up may say so twice: the second signal must not end this process before its nodes.
     await cluster.killAll();
     Deno.removeSync(folder, { recursive: true });
+    for (const signal of signals) Deno.removeSignalListener(signal, interrupt);
   }
+}
+
+/**
+ * The signals that end the command. Nodes serve on when their terminal hangs up, so they have to be killed then too.
+ * Under `nohup` there is no terminal, and a listener would undo what `nohup` is for.
+ */
+function interrupts(): Deno.Signal[] {
+  const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
+  return hasTerminal ? ["SIGINT", "SIGTERM", "SIGHUP"] : ["SIGINT", "SIGTERM"];
 }
 
 /** The configuration of a cluster on this machine. Each node has two ports, or three with HTTP. */
