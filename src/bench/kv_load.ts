@@ -12,6 +12,8 @@ export type KvWork = typeof KV_WORKS[number];
 
 const LIST_LENGTH = 100;
 const PAIRS_IN_ATOMIC = 500;
+/** Deno KV takes 819,200 B in one atomic operation. The rest is for the keys. */
+const VALUE_BYTES_IN_ATOMIC = 700_000;
 
 export interface KvLoad {
   readonly work: KvWork;
@@ -29,9 +31,10 @@ export interface KvFigures {
 
 /** Writes each key once. */
 export async function fillKv(kv: Deno.Kv, { keys, value }: Pick<KvLoad, "keys" | "value">): Promise<void> {
-  for (let from = 0; from < keys; from += PAIRS_IN_ATOMIC) {
+  const atOnce = Math.min(PAIRS_IN_ATOMIC, Math.floor(VALUE_BYTES_IN_ATOMIC / value.length));
+  for (let from = 0; from < keys; from += atOnce) {
     const atomic = kv.atomic();
-    for (let key = from; key < Math.min(from + PAIRS_IN_ATOMIC, keys); key++) {
+    for (let key = from; key < Math.min(from + atOnce, keys); key++) {
       atomic.set(["bench", key], value);
     }
     await atomic.commit();

@@ -28,6 +28,10 @@ const MAX_INFLIGHT = 16_384;
 const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
+/** The longest value that Deno KV takes. */
+const MAX_KV_VALUE_BYTES = 65_536;
+/** These would have no effect, and people would take the figures for those of what they have asked for. */
+const NOT_WITH_CONNECT = ["server", "token-file", "one-shot", "connections", ...WORKS];
 
 /** One of the loads. */
 export interface Workload {
@@ -53,6 +57,14 @@ export interface BenchOptions {
 export function benchOptionsOf(given: Arguments): BenchOptions {
   const [extra] = given.positionals;
   if (extra !== undefined) throw new UsageError(`unexpected "${extra}"; bench takes options only`);
+  const isConnect = given.flags.has("connect");
+  const clash = NOT_WITH_CONNECT.find((name) => given.flags.has(name) || given.values.has(name));
+  if (isConnect && clash !== undefined) {
+    throw new UsageError(
+      `--${clash} does not go with --connect, which has its own nodes, clients and loads; leave one out`,
+    );
+  }
+  const maxValueBytes = isConnect ? MAX_KV_VALUE_BYTES : MAX_VALUE_BYTES;
   const asked = WORKS.filter((work) => given.flags.has(work));
   const works = asked.length === 0 ? DEFAULT_WORKS : asked;
   const inflights = inflightOf(given.values.get("inflight"));
@@ -66,7 +78,7 @@ export function benchOptionsOf(given: Arguments): BenchOptions {
   );
   return {
     workloads,
-    valueBytes: numberOf(given, "value-bytes", 0, MAX_VALUE_BYTES) ?? DEFAULT_VALUE_BYTES,
+    valueBytes: numberOf(given, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
     keys: numberOf(given, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
     seconds: secondsOf(given.values.get("seconds")),
     isOneShot: given.flags.has("one-shot"),

@@ -2,7 +2,7 @@
  * `drafty bench` as people and programs call it.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { LatencyHistogram, type LoadFigures } from "../../src/bench/mod.ts";
+import { benchValue, fillKv, LatencyHistogram, type LoadFigures } from "../../src/bench/mod.ts";
 import { blockOf, jsonOfFigures, tableOf } from "../../src/cli/bench_report.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
@@ -49,6 +49,15 @@ const MISTAKES: readonly (readonly [args: string, line: string])[] = [
     "--server nowhere is not an address; give HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001",
   ],
   ["--put --put", "--put is given twice; give it once"],
+  [
+    "--connect --server 127.0.0.1:9001",
+    "--server does not go with --connect, which has its own nodes, clients and loads; leave one out",
+  ],
+  [
+    "--connect --get",
+    "--get does not go with --connect, which has its own nodes, clients and loads; leave one out",
+  ],
+  ["--connect --value-bytes 65537", "--value-bytes 65537 is not a whole number from 0 to 65536"],
 ];
 
 for (const [args, line] of MISTAKES) {
@@ -215,5 +224,19 @@ Deno.test({
       "atomic 2",
       "list 2",
     ]);
+  },
+});
+
+Deno.test({
+  name: named(
+    "drafty bench --connect writes its keys within the limits of Deno KV, however large the values",
+  ),
+  ignore: !isAllowed,
+  async fn() {
+    using kv = await Deno.openKv(":memory:");
+    for (const [keys, valueBytes] of [[600, 4_096], [30, 65_536]] as const) {
+      await fillKv(kv, { keys, value: benchValue(valueBytes) });
+      assertEquals((await kv.get<Uint8Array>(["bench", keys - 1])).value?.length, valueBytes);
+    }
   },
 });
