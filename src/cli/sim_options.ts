@@ -89,7 +89,12 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
     throw new UsageError("--trace writes the trace of one run; name it with --seed, and leave --seeds out");
   }
   const jobs = numberOf(given, "jobs", 1, MAX_JOBS);
-  if (jobs !== undefined && (mutant !== undefined || told !== undefined || tracePath !== undefined)) {
+  if (jobs !== undefined && mutant !== undefined) {
+    throw new UsageError(
+      "--jobs shares many seeds, and --bug ends at the first that shows it; leave --jobs out",
+    );
+  }
+  if (jobs !== undefined && (told !== undefined || tracePath !== undefined)) {
     throw new UsageError(
       "--jobs shares many seeds, and this is about one; leave --jobs out, or give --seeds",
     );

@@ -50,6 +50,15 @@ Deno.test("drafty sim --jobs is for many seeds, and says so", async () => {
   }
 });
 
+Deno.test("drafty sim --jobs with a bug does not ask for --seeds, which would not help", async () => {
+  const { exitCode, err } = await run("sim", "--jobs", "2", "--bug", "votes-twice", "--seeds", "10");
+  assertEquals(exitCode, 2);
+  assertEquals(
+    err,
+    "drafty: --jobs shares many seeds, and --bug ends at the first that shows it; leave --jobs out\n",
+  );
+});
+
 function simulating(...options: string[]): Deno.Command {
   return new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options],
