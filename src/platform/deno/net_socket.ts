@@ -51,9 +51,16 @@ export function socketMaker(): (connection: Deno.TcpConn) => Socket {
   };
 }
 
+/** The socket with TLS that a server has put over this one. The server itself shows it only after the handshake. */
+export function tlsSocketOver(socket: Socket): Socket {
+  return hiddenIn(Object(Reflect.get(socket, "_handle")), "ownerSymbol") ?? socket;
+}
+
 function ridOf(connection: Deno.TcpConn): number {
-  const key = Object.getOwnPropertySymbols(connection).find(({ description }) =>
-    description === "Deno.internal.rid"
-  );
-  return key === undefined ? -1 : Reflect.get(connection, key);
+  return hiddenIn(connection, "Deno.internal.rid") ?? -1;
+}
+
+function hiddenIn<Value>(holder: object, name: string): Value | undefined {
+  const key = Object.getOwnPropertySymbols(holder).find(({ description }) => description === name);
+  return key === undefined ? undefined : Reflect.get(holder, key);
 }

@@ -13,7 +13,12 @@
  */
 import type { SecureContext, TLSSocket } from "node:tls";
 import type { Server } from "node:net";
-import { type CertifiedName, genuineCertificate, nameInCertificate } from "../../../packraft/mod.ts";
+import {
+  type CertifiedName,
+  genuineCertificate,
+  limitTlsIntake,
+  nameInCertificate,
+} from "../../../packraft/mod.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
 import { NO_CERTIFICATE } from "../../node/proofs.ts";
@@ -61,6 +66,7 @@ export class TlsIdentity {
     };
     const socket = connect(options);
     socket.setNoDelay(true);
+    socket.once("connect", () => limitTlsIntake(socket));
     const abort = () => socket.destroy();
     signal.addEventListener("abort", abort, { once: true });
     return new Promise<ByteStream>((resolve, reject) => {

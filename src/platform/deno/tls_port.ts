@@ -7,12 +7,13 @@
  */
 import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { limitTlsIntake } from "../../../packraft/mod.ts";
 import type { Traffic } from "../../metrics/mod.ts";
 import type { AcceptFailure, ByteStream, Proof } from "../../node/platform.ts";
 import { acceptAll } from "./accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "./listen.ts";
-import { socketMaker } from "./net_socket.ts";
+import { socketMaker, tlsSocketOver } from "./net_socket.ts";
 import { NetStream } from "./net_stream.ts";
 import { closeQuietly } from "./socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
@@ -84,8 +85,9 @@ export class TlsPort implements CountingPort {
       const first: Uint8Array | null = socket.read();
       if (first === null) return drop();
       socket.unshift(first);
-      if (first[0] === HANDSHAKE_BYTE) this.#currentHandshakes().emit("connection", socket);
-      else this.#hand(socket, undefined);
+      if (first[0] !== HANDSHAKE_BYTE) return this.#hand(socket, undefined);
+      this.#currentHandshakes().emit("connection", socket);
+      limitTlsIntake(tlsSocketOver(socket));
     });
     this.#dropOldest(MAX_HANDSHAKES);
   }
