@@ -110,6 +110,8 @@ export class TlsIdentity {
       requestCert: true,
       rejectUnauthorized: false,
       allowHalfOpen: true,
+      // None: the port has its own limit. Deno's timer would keep each failed handshake in memory for two minutes.
+      handshakeTimeout: -1, // 0 stands for the default
     });
   }
 }

@@ -1,8 +1,9 @@
 /** What the other side of a TLS connection can make the runtime keep, beneath all that a node counts. */
-import { assertLess, assertMatch, assertRejects } from "@std/assert";
+import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
 import { tlsPlatform } from "../../../src/client/mod.ts";
 import { TlsPort } from "../../../src/platform/deno/tls_port.ts";
+import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, testOnLoopback, told, writeAll } from "../../node/loopback.ts";
 import { CLUSTER, HOME, identityOf } from "./certificates.ts";
 
@@ -53,3 +54,13 @@ for (const [who, connect] of Object.entries(CALLERS)) {
     assertLess(await flooding, MOST_WRITES);
   });
 }
+
+testOnProcesses("nothing is kept of a handshake that has failed", async () => {
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("./failed_handshakes.ts")],
+    stderr: "inherit",
+  }).output();
+  const { failed, kept } = JSON.parse(new TextDecoder().decode(stdout));
+  assertEquals(failed, 20);
+  assertLess(kept, failed / 2); // V8 may hold the last ones
+});
