@@ -1,47 +1,7 @@
-/** Without its last segment, a log looks like the whole log of an earlier day. People remove "logs" to make room. */
-import { assertEquals } from "@std/assert";
-import { DenoFileSystem } from "../../src/platform/deno/deno_file_system.ts";
-import { adoptDirectory } from "../../src/storage/adoption.ts";
-import type { FileSystem } from "../../src/storage/file_system.ts";
-import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
-import { permitted } from "../cli/capture.ts";
-import { appendAndSync, entry, IDENTITY, makeDisk, open, persist } from "./log_fixture.ts";
-
-const { isAllowed, named } = await permitted("read", "write");
-
-/** Writes three segments, and removes the last one after `stop`. */
-function checkLoss(files: FileSystem, path: string, stop: (storage: { close(): void }) => void): void {
-  const start = () => open(files, { segmentBytes: 1_000 }, path).storage;
-  const first = start();
-  for (const index of [1, 2, 3]) {
-    appendAndSync(first, persist({ currentTerm: 1, votedFor: 1 }, entry(index, 1, 1_000)));
-  }
-  const last = segmentName(3);
-  assertEquals(files.list(path).at(-1), last);
-  stop(first);
-  files.remove(`${path}/${last}`);
-
-  const why = `its last segment, ${last}, is missing`;
-  assertEquals(inspectDirectory(files, path).copied, why);
-  for (let starts = 0; starts < 2; starts++) {
-    const doubting = start();
-    assertEquals([doubting.recovered.recall, doubting.report.copied], ["copied", why]);
-    stop(doubting);
-  }
-  adoptDirectory(files, path, IDENTITY);
-  const adopted = start();
-  assertEquals([adopted.recovered.recall, adopted.recovered.entries.length], ["whole", 2]);
-  adopted.close();
-}
+import { makeDisk } from "./log_fixture.ts";
+import { checkLostSegment } from "./lost_segment.ts";
 
 Deno.test("a node that was killed misses its last segment, until somebody adopts what is left", () => {
   const disk = makeDisk();
-  checkLoss(disk, "d", () => disk.killProcess());
-});
-
-Deno.test(named("so does one that was stopped, on real files"), { ignore: !isAllowed }, () => {
-  const folder = Deno.makeTempDirSync({ prefix: "drafty-lost-segment-" });
-  using _ = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
-  checkLoss(new DenoFileSystem(), `${folder}/d`, (storage) => storage.close());
+  checkLostSegment(disk, "d", () => disk.killProcess());
 });

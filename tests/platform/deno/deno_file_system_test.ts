@@ -17,6 +17,7 @@ import {
   persist,
   takeSnapshot,
 } from "../../storage/log_fixture.ts";
+import { checkLostSegment } from "../../storage/lost_segment.ts";
 
 const fileSystem = new DenoFileSystem();
 
@@ -77,6 +78,10 @@ test("a log on real files is recovered with its torn tail cut", (temp) => {
   assertEquals(third.report.sealed, true);
   assertEquals(third.recovered.entries.map(({ index, term }) => [index, term]), [[1, 1], [2, 2]]);
   third.close();
+});
+
+test("a node that was stopped misses its last segment on real files too", (temp) => {
+  checkLostSegment(fileSystem, `${temp}/1`, (storage) => storage.close());
 });
 
 test("segments and snapshots on real files are what a restart needs, and no more", (temp) => {
