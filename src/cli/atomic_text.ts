@@ -22,6 +22,7 @@
  *
  * @module
  */
+import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { EncodedValue, Lifetime } from "../client/mod.ts";
 import { type Arguments, type Option, parseArguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
@@ -162,7 +163,7 @@ function membersOf(step: unknown, where: string): JsonObject {
 
 function keyIn({ values }: Given, key: unknown, where: string): TypedKey {
   const database = values.get("db");
-  const typed = keyOfJson(key, database ?? "default", where);
+  const typed = keyOfJson(key, database ?? DEFAULT_DATABASE, where);
   if (database === undefined || typed.space === database) return typed;
   const text = JSON.stringify(key);
   throw new UsageError(

@@ -12,6 +12,7 @@ import {
   WORKS,
   WRITES_PER_CLIENT,
 } from "../bench/mod.ts";
+import { MAX_VALUE_BYTES as MAX_KV_VALUE_BYTES } from "../client/deno_kv/limits.ts";
 import type { ServerAddress } from "../client/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { addressPlatform } from "./client_tls.ts";
@@ -28,8 +29,6 @@ const MAX_INFLIGHT = 16_384;
 const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
-/** The longest value that Deno KV takes. */
-const MAX_KV_VALUE_BYTES = 65_536;
 /** These would have no effect, and people would take the figures for those of what they have asked for. */
 const NOT_WITH_CONNECT = ["server", "token-file", "one-shot", "connections", ...WORKS];
 

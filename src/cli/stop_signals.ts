@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { closeDebugger } from "./debugger_closing.ts";
 
 /**
  * The signals that ask a node to stop, and the exit codes if a second one ends it at once.
@@ -26,13 +27,6 @@ const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
  * the node (`tools/build.ts`).
  */
 const BORNE_SIGNALS = ["SIGHUP", "SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
-
-/**
- * On SIGUSR1 Deno opens its debugger at 127.0.0.1:9229, whatever the permissions are, and with `--quiet` without a word.
- * Every user of the machine could run code in the node through it. Nothing prevents that, and nothing says when it has
- * happened. So the node closes the debugger after each of these pauses.
- */
-const DEBUGGER_PAUSES_MS = [0, 20, 200] as const;
 
 export type StopSignal = keyof typeof STOP_EXIT_CODES;
 
@@ -71,7 +65,7 @@ export class StopSignals implements Disposable {
     this.#listeners = [
       ...stops,
       ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const),
-      ["SIGUSR1", () => void this.#closeDebugger()],
+      ["SIGUSR1", () => void closeDebugger().then(() => this.onDebuggerClosed())],
     ];
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
@@ -84,15 +78,6 @@ export class StopSignals implements Disposable {
   /** Removes the handlers. */
   [Symbol.dispose](): void {
     for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
-  }
-
-  async #closeDebugger(): Promise<void> {
-    const { close } = await import("node:inspector");
-    for (const pauseMs of DEBUGGER_PAUSES_MS) {
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
-      close();
-    }
-    this.onDebuggerClosed();
   }
 
   #handleSignal(signal: StopSignal): void {
