@@ -5,7 +5,14 @@
  */
 import { concat } from "@std/bytes";
 import { DeafClients, listOf } from "../tests/chaos/deaf_clients.ts";
-import { PING_FRAME, PREFACE, requestFrames, resetFrame } from "../tests/chaos/http2_frames.ts";
+import {
+  endlessRequest,
+  NO_WINDOW_FRAME,
+  PING_FRAME,
+  PREFACE,
+  requestFrames,
+  resetFrame,
+} from "../tests/chaos/http2_frames.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 import { writeAll } from "./floor/bytes.ts";
 
@@ -25,6 +32,7 @@ export const FLOODS: Readonly<Record<string, (clients: DeafClients) => Uint8Arra
   "requests": () => concat([PREFACE, times(REQUESTS, probe)]),
   "resets": () => concat([PREFACE, times(REQUESTS, (number) => concat([probe(number), resetFrame(number)]))]),
   "pings": () => concat([PREFACE, times(20_000, () => PING_FRAME)]),
+  "empty": () => concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/healthz", STRANGER, 100_000)]),
   "pipelined": () =>
     new TextEncoder().encode("GET /healthz HTTP/1.1\r\nhost: x\r\nforwarded: for=x\r\n\r\n".repeat(2_000)),
   "gets": (clients) => concat([PREFACE, times(REQUESTS, (number) => clients.framesOf(listOf(1), number))]),

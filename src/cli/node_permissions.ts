@@ -4,6 +4,7 @@
  * @module
  */
 import { type ClusterConfig, type NodeAddress, nodeAddress } from "../config/mod.ts";
+import { RELAY_HOST } from "../gateways/mod.ts";
 import { isAddress } from "../platform/deno/mod.ts";
 
 /** The variables that a node reads: who it is to the cluster that it joins. */
@@ -53,6 +54,7 @@ function netListOf(nodes: readonly NodeAddress[], own: readonly NodeAddress[]): 
         addressOf(listen, port)
       )
     ),
+    ...own.some(({ httpPort }) => httpPort !== undefined) ? [RELAY_HOST] : [],
   ];
   return `=${[...new Set(addresses)].join(",")}`;
 }

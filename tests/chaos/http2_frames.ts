@@ -8,6 +8,8 @@ import { concat } from "@std/bytes";
 const [DATA, HEADERS, RST_STREAM, SETTINGS, PING] = [0, 1, 3, 4, 6];
 const [END_STREAM, END_HEADERS] = [1, 4];
 const CANCEL = 8;
+const INITIAL_WINDOW_SIZE = 4;
+const HEAD_BYTES = 9;
 const encoder = new TextEncoder();
 
 /** What a connection begins with. */
@@ -17,6 +19,20 @@ export const PREFACE = concat([
 ]);
 
 export const PING_FRAME = frame(PING, 0, 0, new Uint8Array(8));
+
+/** After it the server may send no byte of any body, so its answers are never taken. */
+export const NO_WINDOW_FRAME = frame(SETTINGS, 0, 0, Uint8Array.of(0, INITIAL_WINDOW_SIZE, 0, 0, 0, 0));
+
+/** A first request, a GET, that does not end: so many frames without a byte follow its head. */
+export function endlessRequest(
+  path: string,
+  headers: Readonly<Record<string, string>>,
+  frameCount: number,
+): Uint8Array {
+  const fields = requestFrames(0, path, headers).subarray(HEAD_BYTES);
+  const empty = frame(DATA, 0, streamOf(0), new Uint8Array());
+  return concat([frame(HEADERS, END_HEADERS, streamOf(0), fields), ...Array(frameCount).fill(empty)]);
+}
 
 /** The request with this number on its connection, counted from 0. With a body it is a POST. */
 export function requestFrames(
@@ -55,7 +71,7 @@ function streamOf(number: number): number {
 }
 
 function frame(type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array {
-  const head = new DataView(new ArrayBuffer(9));
+  const head = new DataView(new ArrayBuffer(HEAD_BYTES));
   head.setUint32(0, payload.length << 8 | type);
   head.setUint8(4, flags);
   head.setUint32(5, stream);

@@ -26,7 +26,9 @@ Deno.test("a node may reach the addresses of the cluster, and its own files and 
     `[access]\ntokens = "tokens.toml"\n[tls]\nca = "ca.pem"\ncert = "{node}.pem"\nkey = "{node}.key"\n`;
   const [net, read, write] = flagsFor(secrets + NODES, 1);
   const others = "10.0.0.1:8001,10.0.0.1:9001,[fd00::2]:8002,[fd00::2]:9002";
-  assertEquals(net, `--allow-net=${others},0.0.0.0:8001,0.0.0.0:9001,0.0.0.0:9101`);
+  assertEquals(net, `--allow-net=${others},0.0.0.0:8001,0.0.0.0:9001,0.0.0.0:9101,127.0.0.1`);
+  // Only the relay of an HTTP port needs the whole loopback address.
+  assertEquals(flagsFor(NODES, 2)[0], `--allow-net=${others}`);
   assertEquals(read, "--allow-read=cluster.toml,/data,tokens.toml,ca.pem,1.pem,1.key");
   assertEquals(write, "--allow-write=/data/1");
 });

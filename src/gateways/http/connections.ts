@@ -3,47 +3,24 @@
  *
  * `Deno.serve` would accept them itself, without any limit: it keeps connections that never send a request, and when
  * they have used up the descriptors of the process, it ends the process. (People have asked for timeouts in Deno since
- * 2019: denoland/deno#3515.) The function for one connection is a part of Deno that it does not document, and a test
- * notices if it changes.
+ * 2019: denoland/deno#3515.) Nor does it limit what it reads, so a relay stands before it (`relay.ts`).
  *
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/connection_table.ts";
-import { TrackedConnection } from "../../node/tracked_connection.ts";
-import { acceptAll } from "../../platform/deno/accepting_port.ts";
-import { ListenError } from "../../platform/deno/listen.ts";
+import type { AcceptFailure } from "../../node/platform.ts";
+import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
+import { HttpConnection } from "./connection.ts";
+import { connectionServer } from "./deno_server.ts";
 import type { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { Refusal } from "./refusal.ts";
 import { sentence } from "./route.ts";
+import { SocketPairs } from "./socket_pairs.ts";
 import { StrangerBudget } from "./stranger_budget.ts";
-
-/** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */
-const LEAVING_MS = 1_000;
-
-type Handler = (
-  request: Request,
-  info: { readonly remoteAddr: Deno.NetAddr; readonly completed: Promise<void> },
-) => Response | Promise<Response>;
-
-/** Deno's server for one connection. */
-interface ConnectionServer {
-  readonly finished: Promise<void>;
-  /** Takes no more requests. Resolves when those under way have their answers. The signal has no effect from then on. */
-  shutdown(): Promise<void>;
-  /** Lets the process end although the connection is open. */
-  unref(): void;
-}
-
-type ServeConnection = (
-  connection: Deno.Conn,
-  signal: Pick<AbortSignal, "addEventListener">,
-  handler: Handler,
-  onError: (error: unknown) => Response,
-  onListen: () => void,
-) => ConnectionServer;
+import { EACH_BYTES, StrangerBytes } from "./stranger_bytes.ts";
 
 export interface HttpConnectionsOptions {
   readonly hostname: string;
@@ -62,7 +39,8 @@ export interface HttpConnectionsOptions {
 /** The open connections of the HTTP port. */
 export class HttpConnections {
   readonly #options: HttpConnectionsOptions;
-  readonly #serve = serveConnection();
+  readonly #serve = connectionServer();
+  readonly #pairs: SocketPairs;
   #listener: Deno.TcpListener | Deno.TlsListener;
   /** The certificate with which the port was last opened. */
   #lastUsable: HttpConnectionsOptions["certificate"];
@@ -71,6 +49,9 @@ export class HttpConnections {
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
   readonly #strangers = new StrangerBudget<HttpConnection>(() => performance.now());
+  readonly #strangerBytes = new StrangerBytes<HttpConnection>((connection) =>
+    this.#table.closeAs("crowded", connection, "those without a token have sent too much, and this one most")
+  );
   #count = 0;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
@@ -78,6 +59,12 @@ export class HttpConnections {
     const { limits, onTrouble } = options;
     this.#options = options;
     this.#listener = this.#open(options.port, options.certificate);
+    try {
+      this.#pairs = new SocketPairs((failure) => this.#acceptFailed(failure));
+    } catch (error) {
+      closeQuietly(this.#listener);
+      throw error;
+    }
     this.#handshakes = new Handshakes(
       limits.httpConnections,
       (what) => onTrouble("handshakes", `http port: ${what}`),
@@ -112,11 +99,13 @@ export class HttpConnections {
     return acceptAll<Deno.Conn>(
       { accept: () => this.#handshakes.whenRoom().then<Deno.Conn>(() => listener.accept()) },
       (connection) => this.#handleConnection(connection),
-      ({ message, isShortage }) => {
-        this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
-        if (isShortage) this.#table.makeRoom();
-      },
+      (failure) => this.#acceptFailed(failure),
     );
+  }
+
+  #acceptFailed({ message, isShortage }: AcceptFailure): void {
+    this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
+    if (isShortage) this.#table.makeRoom();
   }
 
   /**
@@ -164,6 +153,7 @@ export class HttpConnections {
   async shutdown(): Promise<void> {
     this.#isClosed = true;
     closeQuietly(this.#listener);
+    this.#pairs.close();
     this.#handshakes.close();
     await Promise.all([...this.#table].map((connection) => connection.shutdown()));
   }
@@ -171,6 +161,7 @@ export class HttpConnections {
   /** Closes all connections, whatever is under way. */
   close(): void {
     closeQuietly(this.#listener);
+    this.#pairs.close();
     this.#handshakes.close();
     this.#table.closeAll();
   }
@@ -178,13 +169,9 @@ export class HttpConnections {
   #handleConnection(socket: Deno.Conn | Deno.TlsConn): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
+    connection.onClose = () => this.#strangerBytes.forget(connection);
     const begin = (isSound: boolean) => {
-      try {
-        if (isSound && !connection.isClosed) return this.#serveOn(connection, socket);
-      } catch (error) {
-        // After a handshake nobody else would catch it, and the node would end.
-        this.#options.onTrouble("accept", `http port: cannot accept: ${error}`);
-      }
+      if (isSound && !connection.isClosed) return this.#relay(connection);
       closeQuietly(socket);
       this.#table.delete(connection);
     };
@@ -192,30 +179,63 @@ export class HttpConnections {
     else begin(true);
   }
 
-  #serveOn(connection: HttpConnection, socket: Deno.Conn): void {
-    const { handler, isKnown } = this.#options;
-    const line = { closeAsStalled: (why: string) => this.#table.closeAs("stalled", connection, why) };
-    connection.server = this.#serve(
-      socket,
-      connection.stream.signal,
-      (request, info) => {
-        // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
-        if (connection.isClosed) return new Response(null, { status: 503 });
-        const peerHost = info.remoteAddr.hostname;
-        connection.heard(true, 0);
-        connection.isKnown ||= isKnown(request, peerHost);
-        if (!connection.isKnown && !this.#strangers.allows(connection)) {
-          this.#table.closeAs("crowded", connection, "too many requests without a token");
-          return new Response(null, { status: 429 });
-        }
-        const whenSent = () => info.completed.catch(() => {});
-        return connection.owe(handler(request, { peerHost, line, whenSent }));
+  #relay(connection: HttpConnection): void {
+    const giveUp = () =>
+      this.#table.closeAs("crowded", connection, `sent more than ${EACH_BYTES} B without a token`);
+    connection.stream.begin(this.#pairs, {
+      room: () => connection.room(this.#options.limits.frameTimeoutMs, giveUp),
+      came: (byteCount) => {
+        if (connection.isKnown) return;
+        connection.sentBytes += byteCount;
+        this.#weigh(connection);
       },
-      (error) => this.#answerTo(error),
-      () => {},
-    );
-    const gone = () => this.#table.delete(connection);
-    connection.server.finished.then(gone, gone);
+      serve: (far) => this.#serveOn(connection, far),
+      failed: (error) => this.#acceptFailed(failureOf(error)),
+      ended: () => {
+        this.#table.delete(connection);
+        connection.close();
+      },
+    });
+  }
+
+  #serveOn(connection: HttpConnection, far: Deno.Conn): void {
+    const { handler, isKnown } = this.#options;
+    // Not what the server says: to it every client is on this machine.
+    const peerHost = connection.stream.remoteHost;
+    const line = { closeAsStalled: (why: string) => this.#table.closeAs("stalled", connection, why) };
+    connection.server = this.#serve(far, (request, info) => {
+      // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
+      if (connection.isClosed) return new Response(null, { status: 503 });
+      connection.heard(true, 0);
+      if (!connection.isKnown) {
+        if (isKnown(request, peerHost)) this.#welcome(connection);
+        else if (!this.#admitStranger(connection)) return new Response(null, { status: 429 });
+      }
+      const whenSent = () => info.completed.catch(() => {});
+      return connection.owe(handler(request, { peerHost, line, whenSent }));
+    }, (error) => this.#answerTo(error));
+  }
+
+  #welcome(connection: HttpConnection): void {
+    connection.becomeKnown();
+    this.#strangerBytes.forget(connection);
+  }
+
+  /** Counts a request without a token. Returns false if the connection was closed for it. */
+  #admitStranger(connection: HttpConnection): boolean {
+    connection.requestCount++;
+    this.#weigh(connection);
+    if (!this.#strangers.allows(connection)) {
+      this.#table.closeAs("crowded", connection, "too many requests without a token");
+    }
+    // A probe that keeps its connection is sent away in the normal way, long before it meets the limit.
+    if (connection.sentBytes > EACH_BYTES / 2) void connection.shutdown();
+    return !connection.isClosed;
+  }
+
+  #weigh(connection: HttpConnection): void {
+    if (connection.isClosed || !connection.isStranger()) return;
+    this.#strangerBytes.note(connection, connection.sentBytes, connection.requestCount);
   }
 
   #answerTo(error: unknown): Response {
@@ -223,85 +243,6 @@ export class HttpConnections {
     this.#options.onTrouble("internal", `http port: answers 500: ${error}`);
     return sentence(500, "internal error");
   }
-}
-
-class HttpConnection extends TrackedConnection<ServedSocket> {
-  server: ConnectionServer | undefined;
-  /** Whether one of its requests was from somebody whom the cluster knows. */
-  isKnown = false;
-  #owedCount = 0;
-  #answeredMs = -Infinity;
-  readonly #answered = () => {
-    this.#owedCount--;
-    this.tookAll();
-    this.#answeredMs = this.heardMs;
-  };
-
-  constructor(luid: string, socket: Deno.Conn) {
-    super(luid, new ServedSocket(socket), () => performance.now());
-  }
-
-  /** Keeps the connection until the answer has left. A client sends again a write whose answer was lost. */
-  owe(answer: Response | Promise<Response>): Response | Promise<Response> {
-    if (answer instanceof Promise) {
-      this.#owedCount++;
-      answer.then(this.#answered, this.#answered);
-    }
-    return answer;
-  }
-
-  override isOwedAnAnswer(): boolean {
-    return this.isKnown && (this.#owedCount > 0 || performance.now() < this.#answeredMs + LEAVING_MS);
-  }
-
-  override isStranger(): boolean {
-    return this.hasSpoken && !this.isKnown;
-  }
-
-  async shutdown(): Promise<void> {
-    // Deno would wait for the rest of a first request, or for its beginning.
-    if (this.hasSpoken) await this.server?.shutdown();
-    else this.close();
-  }
-
-  override close(): void {
-    super.close();
-    // After a shutdown only the other side can end the connection. It must not keep the process alive.
-    this.server?.unref();
-  }
-}
-
-/** A socket that belongs to Deno's server. Only a signal closes it. */
-class ServedSocket {
-  readonly remoteHost: string;
-  #end: () => void = () => {};
-
-  constructor({ remoteAddr }: Deno.Conn) {
-    this.remoteHost = "hostname" in remoteAddr ? remoteAddr.hostname : "";
-  }
-
-  /**
-   * What the server needs of a signal. A whole one costs more, and it would end the process with an error if the
-   * connection has just ended by itself.
-   */
-  readonly signal = {
-    addEventListener: (_type: string, listener: unknown) => {
-      if (typeof listener === "function") this.#end = () => listener();
-    },
-  };
-
-  close(): void {
-    closeQuietly({ close: this.#end });
-  }
-}
-
-function serveConnection(): ServeConnection {
-  const internals: unknown = Reflect.get(Deno, Reflect.get(Deno, "internal"));
-  const serve: unknown = Object(internals).serveHttpOnConnection;
-  if (typeof serve === "function") return serve as ServeConnection;
-  throw new ListenError(
-    `Deno ${Deno.version.deno} cannot serve HTTP with limits: use the one that README.md names, or leave out http_port`,
-  );
 }
 
 function after(delayMs: number, run: () => void): () => void {

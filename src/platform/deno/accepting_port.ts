@@ -84,7 +84,8 @@ export async function acceptAll<Connection>(
   }
 }
 
-function failureOf(error: unknown): AcceptFailure {
+/** What an error of `accept` or `connect` means for a port. */
+export function failureOf(error: unknown): AcceptFailure {
   if (!(error instanceof Error)) return { message: String(error), isShortage: false };
   const isShortage = "code" in error && SHORTAGE_CODES.includes(String(error.code));
   return { message: error.message, isShortage };

@@ -1,0 +1,132 @@
+/**
+ * Carries the bytes of one connection between its client and Deno's server.
+ *
+ * That server reads whatever comes, and keeps much of it: all that follows a request of HTTP/1.1, and each empty frame of
+ * HTTP/2. Our code sees none of it, and no timer rings meanwhile. So the server never gets the socket of a client. It
+ * gets one end of a pair, and a gate says how much may enter the other end (decision 0060).
+ *
+ *     client ──▶ socket ──▶ gate ──▶ near ══▶ far ──▶ Deno's server
+ *     client ◀── socket ◀─────────── near ◀══ far ◀──
+ *
+ * @module
+ */
+import { closeQuietly } from "../../platform/deno/socket_stream.ts";
+import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
+
+/** Each direction has a buffer of this size. */
+const BUFFER_BYTES = 32 * 1024;
+
+/** Decides how much a client may send. */
+export interface Gate {
+  /** How many bytes may be read next, at least one. A promise holds the client back. */
+  room(): number | Promise<number>;
+  /** So many were read, and go to the server unless this call closes the relay. */
+  came(byteCount: number): void;
+}
+
+export interface RelayUser extends Gate {
+  /** Lets the server speak on this socket. */
+  serve(far: Deno.Conn): void;
+  /** No pair could be made, or `serve` has thrown. */
+  failed(error: unknown): void;
+  /** One side has ended the connection, and the relay is closed. */
+  ended(): void;
+}
+
+export class Relay {
+  readonly remoteHost: string;
+  readonly #socket: Deno.Conn;
+  #near: NearEnd | undefined;
+  #hasBegun = false;
+  #isClosed = false;
+
+  constructor(socket: Deno.Conn) {
+    this.#socket = socket;
+    this.remoteHost = "hostname" in socket.remoteAddr ? socket.remoteAddr.hostname : "";
+  }
+
+  /** Relays until the server has ended and all its bytes have left, or until a socket breaks. */
+  begin(pairs: SocketPairs, user: RelayUser): void {
+    this.#hasBegun = true;
+    const end = () => {
+      this.close();
+      user.ended();
+    };
+    // An error of a socket only says that its other side is gone.
+    this.#run(pairs, user, end).then(end, end);
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    // A handshake keeps its descriptor if it is closed, and nobody would count it any more (`handshakes.ts`).
+    if (this.#hasBegun) closeQuietly(this.#socket);
+    this.#near?.close();
+  }
+
+  async #run(pairs: SocketPairs, user: RelayUser, end: () => void): Promise<void> {
+    // A silent connection gets neither a pair nor buffers: a flood of them takes one descriptor each.
+    const first = await this.#read(new Uint8Array(await user.room()), user);
+    if (first === undefined) return;
+    const fail = (error: unknown) => {
+      if (!this.#isClosed) user.failed(error);
+      end();
+    };
+    const near = await pairs.open((far) => {
+      try {
+        user.serve(withoutDelay(far));
+      } catch (error) {
+        closeQuietly(far);
+        fail(error);
+      }
+    }).catch(fail);
+    if (near === undefined || this.#isClosed) return near?.close();
+    this.#near = near;
+    withoutDelay(this.#socket);
+    // The server may close before it has read all. Its last answer must still leave, so only the way out ends the relay.
+    this.#carryIn(first, withoutDelay(near.socket), user).catch(end);
+    await this.#carryOut(near.socket);
+  }
+
+  /** Rejects if the socket of the client breaks. */
+  async #carryIn(first: Uint8Array, near: Deno.Conn, gate: Gate): Promise<void> {
+    const buffer = new Uint8Array(BUFFER_BYTES);
+    for (let bytes: Uint8Array | undefined = first; bytes !== undefined;) {
+      try {
+        await writeAll(near, bytes);
+      } catch {
+        return;
+      }
+      bytes = await this.#read(buffer.subarray(0, await gate.room()), gate);
+    }
+    // A client that has said all may still wait for its answer.
+    await near.closeWrite().catch(() => {});
+  }
+
+  async #carryOut(near: Deno.Conn): Promise<void> {
+    const buffer = new Uint8Array(BUFFER_BYTES);
+    for (let count = await near.read(buffer); count !== null; count = await near.read(buffer)) {
+      await writeAll(this.#socket, buffer.subarray(0, count));
+    }
+  }
+
+  /** The next bytes of the client; undefined at their end. */
+  async #read(buffer: Uint8Array, gate: Gate): Promise<Uint8Array | undefined> {
+    const count = await this.#socket.read(buffer);
+    if (count === null) return undefined;
+    gate.came(count);
+    return buffer.subarray(0, count);
+  }
+}
+
+async function writeAll(socket: Deno.Conn, bytes: Uint8Array): Promise<void> {
+  for (let count = await socket.write(bytes); count < bytes.length;) {
+    count += await socket.write(bytes.subarray(count));
+  }
+}
+
+/** Else a short frame would wait 40 ms for the acknowledgement of the one before. */
+function withoutDelay(socket: Deno.Conn): Deno.Conn {
+  if ("setNoDelay" in socket) (socket as Deno.TcpConn).setNoDelay(true);
+  return socket;
+}

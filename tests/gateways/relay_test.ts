@@ -1,0 +1,170 @@
+/** What the relay before Deno's server keeps from it, and that real clients notice nothing of it. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { concat } from "@std/bytes";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
+import { RELAY_HOST, SocketPairs } from "../../src/gateways/http/socket_pairs.ts";
+import { StrangerBytes } from "../../src/gateways/http/stranger_bytes.ts";
+import { endlessRequest, NO_WINDOW_FRAME, PREFACE } from "../chaos/http2_frames.ts";
+import { HOST, testOnLoopback, until } from "../node/loopback.ts";
+import { certified, CLUSTER, HOME } from "../platform/deno/certificates.ts";
+
+const TOKEN = { authorization: "x" };
+const bytesOf = (text: string) => new TextEncoder().encode(text);
+
+type Answer = (request: Request, exchange: Exchange) => Response | Promise<Response>;
+
+/** A port that knows whoever sends `TOKEN`. `said` is what it has logged. */
+async function portOf(answer: Answer, { hasTls = false, frameTimeoutMs = 60_000 } = {}) {
+  const said: string[] = [];
+  const listener = new HttpListener({ answer, close() {} }, {
+    hostname: HOST,
+    port: 0,
+    limits: { ...DEFAULT_LIMITS, frameTimeoutMs },
+    certificate: hasTls ? await certified({ cluster: CLUSTER, node: 1 }) : undefined,
+    isKnown: (request) => request.headers.has("authorization"),
+    onTrouble: (_kind, what) => said.push(what),
+  });
+  const url = hasTls ? `https://localhost:${listener.port}/` : `http://${HOST}:${listener.port}/`;
+  const connect = () => Deno.connect({ hostname: HOST, port: listener.port });
+  return { listener, said, url, connect, [Symbol.asyncDispose]: () => listener.close(() => {}) };
+}
+
+/** Sends all, or as much as is taken before the connection ends. */
+async function send(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {
+  try {
+    for (let count = 0; count < bytes.length;) count += await connection.write(bytes.subarray(count));
+  } catch { /* it was closed */ }
+}
+
+/** All that comes until the connection ends. */
+async function rest(connection: Deno.Conn): Promise<string> {
+  const buffer = new Uint8Array(4_096);
+  for (let text = "";;) {
+    const count = await connection.read(buffer).catch(() => null);
+    if (count === null) return text;
+    text += new TextDecoder().decode(buffer.subarray(0, count));
+  }
+}
+
+const WAYS = [false, true].flatMap((hasTls) => [false, true].map((http2) => ({ hasTls, http2 })));
+const clientOf = (http2: boolean) => Deno.createHttpClient({ http1: !http2, http2, caCerts: [HOME.cert] });
+
+const FLOODS = {
+  "empty frames": concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 10_000)]),
+  "requests behind one that waits": bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(3_000)),
+};
+
+for (const [name, flood] of Object.entries(FLOODS)) {
+  testOnLoopback(`a stranger who sends ${name} is closed, for Deno would keep them all`, async () => {
+    const late = Promise.withResolvers<Response>();
+    await using port = await portOf(() => late.promise, { frameTimeoutMs: 1_000 });
+    using stranger = await port.connect();
+    void send(stranger, flood);
+    await until(() => port.said.length > 0, "it is closed");
+    assertEquals(port.said, ["http-connection-1: closed, sent more than 32768 B without a token"]);
+    await rest(stranger);
+    late.resolve(new Response());
+  });
+}
+
+testOnLoopback(
+  "strangers who stay below their own limit meet one for all, and a probe does not",
+  async () => {
+    await using port = await portOf(() => new Response("hello"));
+    using stack = new DisposableStack();
+    const client = stack.use(clientOf(false));
+    const probe = async () => assertEquals(await (await fetch(port.url, { client })).text(), "hello");
+    await probe();
+    const flood = concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 3_000)]);
+    for (let i = 0; i < 50; i++) await send(stack.use(await port.connect()), flood);
+    // Each has sent 27 KB, and 38 of those fit into a MiB.
+    await until(() => port.listener.counts.closed.crowded >= 12, "the others are closed");
+    assertMatch(port.said[0] ?? "", /those without a token have sent too much/);
+    await probe();
+    assertEquals(port.listener.counts.accepted, 51);
+  },
+);
+
+Deno.test("of the strangers, those go who have sent or asked most, and who is forgotten does not count", () => {
+  const closed: string[] = [];
+  const bytes = new StrangerBytes<{ name: string }>(({ name }) => closed.push(name));
+  const [known, talker, asker, probe] = [{ name: "k" }, { name: "t" }, { name: "a" }, { name: "p" }];
+  bytes.note(known, 900_000, 1);
+  bytes.forget(known);
+  bytes.note(talker, 300_000, 1);
+  bytes.note(talker, 400_000, 1);
+  bytes.note(asker, 15_000, 4_000);
+  assertEquals(closed, []);
+  bytes.note(probe, 200_000, 1);
+  assertEquals(closed, ["a"]);
+});
+
+testOnLoopback(
+  "a client with a token sends and gets any number of bytes, from its first request on",
+  async () => {
+    const body = Uint8Array.from({ length: 3_000_000 }, (_, i) => i % 251);
+    for (const { hasTls, http2 } of WAYS) {
+      await using port = await portOf(async (request) => new Response(await request.bytes()), { hasTls });
+      using client = clientOf(http2);
+      const echo = await (await fetch(port.url, { client, method: "POST", headers: TOKEN, body })).bytes();
+      assert(echo.length === body.length && echo.every((byte, i) => byte === body[i]));
+      assertEquals(port.said, []);
+    }
+  },
+);
+
+testOnLoopback("a long request without a token still gets its refusal", async () => {
+  for (const { hasTls, http2 } of WAYS) {
+    await using port = await portOf(() => new Response("no", { status: 401 }), { hasTls });
+    using client = clientOf(http2);
+    const response = await fetch(port.url, { client, method: "POST", body: new Uint8Array(800_000) });
+    assertEquals([response.status, await response.text()], [401, "no"]);
+  }
+});
+
+testOnLoopback("a probe that keeps its connection gets every answer, on new ones", async () => {
+  for (const { hasTls, http2 } of WAYS) {
+    await using port = await portOf(() => new Response("hello"), { hasTls });
+    using client = clientOf(http2);
+    for (let i = 0; i < 30; i++) {
+      const headers = { cookie: `${i}`.padEnd(3_000, "!") };
+      assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
+    }
+    assert(port.listener.counts.accepted > 2);
+    assertEquals(port.said, []);
+  }
+});
+
+testOnLoopback("a request has the address of its client, and not that of the relay", async () => {
+  if (Deno.build.os !== "linux") return; // only there is 127.0.0.2 an address without more ado
+  await using port = await portOf((_request, { peerHost }) => new Response(peerHost));
+  using client = Deno.createHttpClient({ localAddress: "127.0.0.2" });
+  assertEquals(await (await fetch(port.url, { client })).text(), "127.0.0.2");
+});
+
+testOnLoopback("a port that closes lets a long answer leave to its last byte", async () => {
+  const asked = Promise.withResolvers<void>();
+  await using port = await portOf(() => (asked.resolve(), new Response("x".repeat(100_000) + "end")));
+  using client = await port.connect();
+  await send(client, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+  await asked.promise;
+  await port.listener.close(() => {});
+  assertMatch(await rest(client), /\r\n\r\nx{100000}end$/);
+});
+
+testOnLoopback("each pair gets its own two ends, and another program that connects gets none", async () => {
+  const pairs = new SocketPairs(() => {});
+  using stack = new DisposableStack();
+  stack.defer(() => pairs.close());
+  const connect = async () => stack.use(await Deno.connect({ hostname: RELAY_HOST, port: pairs.port }));
+  await Promise.all(Array.from({ length: 40 }, async (_, number) => {
+    if (number % 2 === 0) return assertEquals(await rest(await connect()), "");
+    const far = Promise.withResolvers<Deno.Conn>();
+    const near = await pairs.open(far.resolve);
+    const socket = stack.use(await far.promise);
+    await send(near.socket, bytesOf(`${number}`));
+    near.close();
+    assertEquals(await rest(socket), `${number}`);
+  }));
+});
