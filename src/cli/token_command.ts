@@ -12,7 +12,7 @@ import {
   loadClusterConfig,
 } from "../config/mod.ts";
 import { TOKEN_START } from "../config/secrets.ts";
-import { readPrivateText, replacePrivateText } from "../platform/deno/mod.ts";
+import { readPrivateText, replacePrivateText, targetOf } from "../platform/deno/mod.ts";
 import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { requireNoToken } from "./credentials.ts";
@@ -171,12 +171,13 @@ function folderOf(path: string): string {
 
 /**
  * Waits until no other command changes the file. Else one would undo the other, and could bring back a removed token.
- * The lock is on the folder, because the file is replaced.
+ * The lock is on the folder, because the file is replaced. It is the folder of the file itself: links to it may be in
+ * several.
  */
 async function lockedFolderOf(path: string): Promise<Disposable | undefined> {
   let folder: Deno.FsFile | undefined;
   try {
-    folder = Deno.openSync(folderOf(path) || ".");
+    folder = Deno.openSync(folderOf(targetOf(path)) || ".");
     await folder.lock(true);
   } catch {
     // Some file systems have no such locks. If the folder is missing, the write says so.

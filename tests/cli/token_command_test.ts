@@ -151,3 +151,17 @@ tokenTest("drafty token changes the file that a link leads to", async (folder, c
   await run("token", "remove", "a", "--config", config);
   assertEquals(parseTokenFile(Deno.readTextFileSync(`${folder}/shared.toml`), "t"), []);
 });
+
+tokenTest(
+  "commands wait for each other if one comes through a link in another folder",
+  async (folder, config) => {
+    const add = (name: string, path: string) => run("token", "add", name, "--role", "read", "--config", path);
+    await add("a", config);
+    const other = `${folder}/other/cluster.toml`;
+    Deno.mkdirSync(`${folder}/other`);
+    Deno.writeTextFileSync(other, DEFAULT_CLUSTER_TOML);
+    Deno.symlinkSync("../tokens.toml", `${folder}/other/tokens.toml`);
+    await Promise.all([add("b", other), add("c", config)]);
+    assertEquals(await namesIn(config), ["a", "b", "c"]);
+  },
+);

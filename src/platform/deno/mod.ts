@@ -15,7 +15,7 @@ export {
 } from "./recovering.ts";
 export { type LineLog, lineLog } from "./line_log.ts";
 export type { LogFormat } from "./log_formats.ts";
-export { followFiles, readPrivateText, replacePrivateText } from "./private_files.ts";
+export { followFiles, readPrivateText, replacePrivateText, targetOf } from "./private_files.ts";
 export { followedAccess } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion } from "./deno_version.ts";
 export { machineBytes } from "./host_facts.ts";

@@ -40,7 +40,7 @@ export function readPrivateText(path: string, ifMissing = "copy it from another 
 /** Replaces a file with secrets at once, so that nobody reads half of it. Its owner stays the same. */
 export function replacePrivateText(path: string, text: string): void {
   // A link stays one: others may read the file that it leads to.
-  const target = infoOf(path) === undefined ? path : Deno.realPathSync(path);
+  const target = targetOf(path);
   const next = `${target}.${Deno.pid}.new`;
   try {
     Deno.writeTextFileSync(next, text, { mode: 0o600, createNew: true });
@@ -55,6 +55,11 @@ export function replacePrivateText(path: string, text: string): void {
     if (!(error instanceof Deno.errors.AlreadyExists)) removeQuietly(next);
     throw new ConfigError(path, `cannot be written: ${reasonOf(error)}`, { code: "noSecretFile" });
   }
+}
+
+/** The file that a path leads to through links; the path itself if there is none yet. */
+export function targetOf(path: string): string {
+  return infoOf(path) === undefined ? path : Deno.realPathSync(path);
 }
 
 function removeQuietly(path: string): void {
