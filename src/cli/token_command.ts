@@ -30,6 +30,7 @@ export async function runToken(given: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = given.positionals;
   if (action === "list" && name === undefined) return list(given, io);
   if (name !== undefined && more.length === 0 && (action === "add" || action === "remove")) {
+    // The configuration is read again under the lock: the command before may have named the file in it.
     using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given));
     return action === "add" ? await add(name, given, io) : remove(name, given, io);
   }
