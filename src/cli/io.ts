@@ -83,13 +83,11 @@ export function processIo(): CliIo {
       }
     },
     async printError(text) {
-      for (let rest = encoder.encode(text); rest.length > 0;) {
-        try {
-          rest = rest.subarray(await Deno.stderr.write(rest));
-        } catch (error) {
-          if (!(error instanceof Deno.errors.WouldBlock)) return; // the message is lost, as above
-          await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-        }
+      try {
+        let rest = encoder.encode(text);
+        while (rest.length > 0) rest = rest.subarray(await tryToWrite(Deno.stderr, rest) ?? 0);
+      } catch {
+        // The message is lost, as above.
       }
     },
     input(path, upToBytes) {
@@ -141,13 +139,17 @@ function outputError(error: unknown): Error {
 async function writeOut(bytes: Uint8Array): Promise<void> {
   const pieces = outputPieces(bytes, outputAtomBytes());
   for (let piece = pieces.next(); !piece.done;) {
-    try {
-      piece = pieces.next(await Deno.stdout.write(piece.value));
-    } catch (error) {
-      if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-      piece = pieces.next(undefined);
-    }
+    piece = pieces.next(await tryToWrite(Deno.stdout, piece.value));
+  }
+}
+
+/** Resolves to the number of bytes that were taken; for "try again" to undefined, after a pause. */
+async function tryToWrite(stream: typeof Deno.stderr, bytes: Uint8Array): Promise<number | undefined> {
+  try {
+    return await stream.write(bytes);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.WouldBlock)) throw error;
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
 }
 
