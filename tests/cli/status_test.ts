@@ -1,9 +1,13 @@
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { askingOf } from "../../src/cli/client_asking.ts";
+import { endOfError, sentenceOf } from "../../src/cli/errors.ts";
+import { status } from "../../src/cli/status_command.ts";
 import { nameOf } from "../../src/client/mod.ts";
 import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
-import { permitted, run, runWith } from "./capture.ts";
+import { SocketTime } from "../client/fake_time.ts";
+import { type Captured, permitted, run, runWith, SILENT_IO } from "./capture.ts";
 import { answerOf, follower, leader, member, report, voters } from "../explanation/node_reports.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
@@ -58,6 +62,22 @@ function statusTest(sentence: string, body: (setting: Setting) => Promise<void>)
       }
     },
   });
+}
+
+/**
+ * Runs `client status --timeout 1s` with these options, and expects it to fail. The time for an answer passes only when
+ * the test says so: on a busy machine, even the first one may take more than that second.
+ */
+async function waitInVain(options: Record<string, string>, time = new SocketTime()): Promise<Captured> {
+  const values = new Map(Object.entries({ timeout: "1s", ...options }));
+  const given = { positionals: [], flags: new Set<string>(), values };
+  const asking = askingOf(given, undefined, {});
+  using _client = asking.client;
+  let out = "";
+  const io = { ...SILENT_IO, out: (text: string | Uint8Array) => out += text };
+  const context = { ...asking, credentials: { platform: time }, io, isJson: false, given };
+  const end = endOfError(await assertRejects(() => status(context)));
+  return { exitCode: end.exitCode, out, err: sentenceOf(end, false) };
 }
 
 function cellsOf(table: string): string[][] {
@@ -195,7 +215,7 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
   };
   assertEquals((await status("healthy")).exitCode, 0);
   becomes(0, {});
-  const late = await status("healthy", "--timeout", "1s");
+  const late = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
   assertEquals([late.exitCode, late.err], [
     8,
     "drafty: node 1 lags by 3 entries after 1.0 s: drafty explain says why\n",
@@ -209,17 +229,7 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
 
 statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
   first.handler = (request) => answerOf(request, leader({ isDiskFull: true }));
-  const server = nameOf(first.address);
-  const { exitCode, err } = await run(
-    "client",
-    "--server",
-    server,
-    "status",
-    "--wait",
-    "healthy",
-    "--timeout",
-    "1s",
-  );
+  const { exitCode, err } = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
   assertEquals([exitCode, err], [
     8,
     "drafty: the disk of node 1 is full after 1.0 s: drafty explain says why\n",
@@ -230,20 +240,13 @@ statusTest(
   "client status --wait does not call a node down that had too little time at the end",
   async ({ first }) => {
     // The first look has two questions. No later one is answered, as if the node were far away.
+    const time = new SocketTime();
     let asked = 0;
     first.handler = (request) =>
       asked++ < 2 ? answerOf(request, report(1, { leader: 0, role: "candidate" })) : "silence";
-    const server = nameOf(first.address);
-    const { out, err } = await run(
-      "client",
-      "--server",
-      server,
-      "status",
-      "--wait",
-      "leader",
-      "--timeout",
-      "1s",
-    );
+    const ticking = setInterval(() => asked > 2 && time.pass(20), 20);
+    const { out, err } = await waitInVain({ server: nameOf(first.address), wait: "leader" }, time)
+      .finally(() => clearInterval(ticking));
     assertEquals(cellsOf(out)[1]?.[1], "candidate");
     assertEquals(err, "drafty: no leader is known after 1.0 s: drafty explain says why\n");
   },
@@ -255,16 +258,10 @@ statusTest("client status --wait healthy does not take two clusters for one", as
     const answer = answerOf(request, leader({ configuration, followers: [] }));
     return answer.type === "StatusResponse" ? { ...answer, clusterUid: configuration.clusterUid } : answer;
   };
-  const { exitCode, err } = await run(
-    "client",
-    "--config",
-    config,
-    "status",
-    "--wait",
-    "healthy",
-    "--timeout",
-    "1s",
-  );
+  // Only the nodes that run: the others would be tried again for as long as the clock stands still.
+  const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
+  Deno.writeTextFileSync(config, running.join("\n\n"));
+  const { exitCode, err } = await waitInVain({ config, wait: "healthy" });
   assertEquals([exitCode, err], [
     8,
     "drafty: nodes 1 and 7 belong to different clusters after 1.0 s: drafty explain says why\n",
