@@ -129,6 +129,7 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   badDirectory: "dataDirectory",
   directoryInUse: "dataDirectory",
   forgottenPromises: "dataDirectory",
+  missingSegment: "dataDirectory",
   unfinishedRecovery: "dataDirectory",
   diskFailed: "io",
   noSpace: "io",

@@ -312,7 +312,7 @@ export class Node {
     this.#ending.followMembership(event);
     if (event.kind === "runsElsewhere") this.#ending.failSoon(runsElsewhere(this.#options));
     if (event.kind === "rejoinImpossible") {
-      this.#ending.failSoon(hopeless(this.#options, this.#directory.report.damage));
+      this.#ending.failSoon(hopeless(this.#options, this.#directory.report, event.without));
     }
   }
 

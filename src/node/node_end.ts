@@ -5,7 +5,8 @@
  */
 import { DraftyError } from "../../packraft/mod.ts";
 import { type Cluster, nameOfCluster } from "../replica/strangers.ts";
-import { CorruptLogError, type Damage, DataDirectoryError, IdentityError } from "../storage/errors.ts";
+import type { RecoveryReport } from "../storage/directory_opening.ts";
+import { CorruptLogError, DataDirectoryError, IdentityError } from "../storage/errors.ts";
 import { InternalError } from "./errors.ts";
 import type { NodeEnd, NodeOptions } from "./node_options.ts";
 
@@ -14,9 +15,21 @@ export function endOf(cause: unknown): NodeEnd {
   return { reason: error.message, error };
 }
 
-/** The error of a node that cannot rejoin. */
-export function hopeless({ node, dataDirectory }: NodeOptions, damage: Damage | undefined): Error {
+/** The error of a node that cannot rejoin. `without` are the other voters that cannot help. */
+export function hopeless(
+  { node, dataDirectory }: NodeOptions,
+  { damage, missingSegment }: RecoveryReport,
+  without: readonly number[],
+): Error {
   if (damage !== undefined) return new CorruptLogError(damage, dataDirectory, node);
+  if (missingSegment !== undefined && without.length === 0) {
+    return new DataDirectoryError(
+      dataDirectory,
+      `data directory ${dataDirectory} lacks its last segment, ${missingSegment}, and no other voter has the ` +
+        `writes that node ${node} answered from it; put it back, with any other that was taken away`,
+      "missingSegment",
+    );
+  }
   return new DataDirectoryError(
     dataDirectory,
     `data directory ${dataDirectory} does not hold what node ${node} once promised, and too few of the other nodes ` +

@@ -46,6 +46,10 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
     node
   );
   if (better.length > 0) return tellOnce(state, role, { kind: "outdated", by: better.sort((a, b) => a - b) });
+  // The only voter would go on without writes that it has answered. Only a person may decide that.
+  if (role.lacksEnd && toBeAsked(state, role).length === 0) {
+    return tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without: [] });
+  }
   const answers = [...role.answers.values()];
   const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...answers.map(({ term }) => term));
   if (state.isAtEnd(newestTerm)) return;

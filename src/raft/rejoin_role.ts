@@ -11,13 +11,19 @@ import { becomeFollower, setRole } from "./transitions.ts";
 import type { Configuration, LogPosition, MemberAddress, NodeId, RaftEvent, Recall } from "./types.ts";
 
 /** Stops taking part, and asks the others. */
-export function becomeRejoining(state: ServerState, recall: Exclude<Recall, "whole">, reason: string): void {
+export function becomeRejoining(
+  state: ServerState,
+  recall: Exclude<Recall, "whole">,
+  reason: string,
+  lacksEnd = false,
+): void {
   // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
   state.rivals.noteAsked(round);
   setRole(state, {
     name: "rejoining",
     recall,
+    lacksEnd,
     round,
     answers: new Map(),
     committed: state.committedConfiguration,

@@ -110,8 +110,8 @@ export class RaftServer {
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#state.resetElectionTimer();
-    const { recall } = recovered;
-    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
+    const { recall, lacksEnd } = recovered;
+    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall], lacksEnd);
     // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;
   }

@@ -57,6 +57,8 @@ export interface RecoveryReport {
   readonly damage: Damage | undefined;
   /** Why the files may be older than what the node promised, though every byte is there. */
   readonly copied: string | undefined;
+  /** The name of the last segment, if the lock file tells of it and it is not there. */
+  readonly missingSegment: string | undefined;
   readonly snapshot: SnapshotInfo | undefined;
   /** The paths of files that nothing depends on: removed, or to be removed with the first batch. */
   readonly dropped: readonly string[];
@@ -112,6 +114,7 @@ export function openDirectory(
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
+  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
   const recall = recallOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
   // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
   const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
@@ -159,6 +162,7 @@ export function openDirectory(
       entries: log.entries,
       commitIndex,
       recall,
+      ...(missingSegment === undefined ? {} : { lacksEnd: true }),
     },
     report: {
       path,
@@ -171,6 +175,7 @@ export function openDirectory(
       sealed: log.isSealed,
       damage,
       copied,
+      missingSegment,
       snapshot: restored.info,
       dropped: garbage,
     },
@@ -213,7 +218,7 @@ export function whyCopied(
   { owner, segments }: Survey,
   lockIdentity: number,
   { lastPath: path, tear, damage, mark }: RecoveredLog,
-  { notedMs, lastSegment = 0 }: Omit<LockNote, "pid">,
+  { notedMs, lastSegment }: Omit<LockNote, "pid">,
 ): string | undefined {
   if (
     owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
@@ -222,13 +227,16 @@ export function whyCopied(
     return "its lock file is not the one it was made with";
   }
   if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
-  if ((segments.at(-1)?.sequence ?? 0) < lastSegment) {
-    return `its last segment, ${segmentName(lastSegment)}, is missing`;
-  }
+  const missing = missingSegmentOf(segments, lastSegment);
+  if (missing !== undefined) return `its last segment, ${missing}, is missing`;
   if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
   const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;
+}
+
+function missingSegmentOf(segments: Survey["segments"], lastSegment = 0): string | undefined {
+  return (segments.at(-1)?.sequence ?? 0) < lastSegment ? segmentName(lastSegment) : undefined;
 }
 
 function shownSeconds(ms: number): string {

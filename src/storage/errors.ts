@@ -31,6 +31,8 @@ export type DirectoryErrorCode =
   | "directoryInUse"
   /** The last step of a recovery is still to be done. */
   | "unfinishedRecovery"
+  /** Its last segment is gone, and there is no other voter. */
+  | "missingSegment"
   /** It lacks what the node has promised, and nobody can help. */
   | "forgottenPromises";
 

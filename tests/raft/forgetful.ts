@@ -27,6 +27,7 @@ export interface ForgetfulOptions {
   readonly entries?: readonly Entry[];
   readonly commitIndex?: number;
   readonly isNewCluster?: boolean;
+  readonly lacksEnd?: boolean;
 }
 
 /** Node 1 of `voters`, started with what its disk remembers. */
@@ -43,7 +44,7 @@ export class Forgetful {
     options: ForgetfulOptions = {},
   ) {
     const { voters = [1, 2, 3], hardState = { currentTerm: 0, votedFor: 0 }, entries = [] } = options;
-    const { commitIndex = 0, isNewCluster = false } = options;
+    const { commitIndex = 0, isNewCluster = false, lacksEnd = false } = options;
     const { configuration = membersOf(voters) } = options;
     let drawn = 0;
     const raft = {
@@ -51,7 +52,8 @@ export class Forgetful {
       random: () => (drawn++ % 97) / 97,
       isNewCluster,
     };
-    this.server = new RaftServer(raft, { ...NOTHING_RECOVERED, hardState, entries, commitIndex, recall }, 0);
+    const recovered = { ...NOTHING_RECOVERED, hardState, entries, commitIndex, recall, lacksEnd };
+    this.server = new RaftServer(raft, recovered, 0);
   }
 
   get view() {

@@ -278,6 +278,20 @@ Deno.test("a node alone whose directory was copied goes on: there is nobody to w
   assertEquals([node.view.role, node.view.lastLogIndex], ["leader", 3]);
 });
 
+Deno.test("a node alone that lacks the end of its log gives up, unless it hears that the cluster has grown", () => {
+  const options = { ...MOVED, voters: [1], lacksEnd: true };
+  const alone = new Forgetful("copied", options);
+  assertEquals(toldOf("rejoinImpossible", alone, () => {}).length, 1);
+  assertEquals([alone.view.role, alone.persisted], ["rejoining", []]);
+
+  const grown = new Forgetful("copied", options);
+  const configurations = [{ ...membersOf([1, 2]), index: 3, term: 2 }];
+  const answer = () => grown.answer(2, 2, "whole", { configurations, lastLogIndex: 3, lastLogTerm: 2 });
+  answer();
+  assertEquals(toldOf("rejoinImpossible", grown, answer), []);
+  assertEquals(grown.view.role, "follower");
+});
+
 Deno.test("one that has less than others leaves it to them to lead, and votes for nobody who has less either", () => {
   const node = new Forgetful("copied", MOVED);
   node.wait(ELECTION_MAX_MS);
