@@ -96,4 +96,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          action: "Make a new one with drafty cert, and put it in place: the node takes it while it runs."
+          action: "Make a new one with drafty cert, and put it in place: the node takes it while it runs. If it is the authority that ends (drafty cert show), replace that first."

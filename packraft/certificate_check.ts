@@ -43,8 +43,8 @@ export function pemsIn(text: string): string[] {
 }
 
 /**
- * The certificate that the other side of a connection has shown, if an authority in `ca` has made it. Its dates are
- * the caller's to check.
+ * The certificate that the other side of a connection has shown, if an authority in `ca` has made it, and which.
+ * The dates of both are the caller's to check: Deno does not look at those of an authority.
  *
  * @param read makes an `X509Certificate` of DER or PEM, and may throw
  */
@@ -52,13 +52,22 @@ export function genuineCertificate<Certificate extends ParsedCertificate<unknown
   read: (from: Uint8Array | string) => Certificate,
   der: Uint8Array,
   ca: string,
-): Certificate | undefined {
+): { readonly certificate: Certificate; readonly issuers: readonly Certificate[] } | undefined {
   try {
     const certificate = read(der);
-    return isIssuedBy(certificate, pemsIn(ca).map(read)) ? certificate : undefined;
+    const issuers = issuersOf(certificate, pemsIn(ca).map(read));
+    return issuers.length === 0 ? undefined : { certificate, issuers };
   } catch {
     return undefined;
   }
+}
+
+/** The authorities that have made the certificate. One that was renewed with its key may be there twice. */
+export function issuersOf<Certificate extends ParsedCertificate<unknown>>(
+  certificate: Certificate,
+  authorities: readonly Certificate[],
+): Certificate[] {
+  return authorities.filter((authority) => isIssuedBy(certificate, [authority]));
 }
 
 /** Whether one of the authorities has made this very certificate. Never throws: it may be a stranger's. */

@@ -28,7 +28,13 @@ export { ByteArena } from "./byte_arena.ts";
 export { afterAllWith, compareBytes, isBetween } from "./byte_order.ts";
 export { ByteReader } from "./byte_reader.ts";
 export { ByteWriter } from "./byte_writer.ts";
-export { genuineCertificate, isIssuedBy, type ParsedCertificate, pemsIn } from "./certificate_check.ts";
+export {
+  genuineCertificate,
+  isIssuedBy,
+  issuersOf,
+  type ParsedCertificate,
+  pemsIn,
+} from "./certificate_check.ts";
 export {
   type CertifiedName,
   nameInCertificate,

@@ -162,7 +162,7 @@ async function certify(
   const pair = await issue(authority, owner, hosts, validity, oldKey);
   if (hasKey && oldKey === undefined) files.setKeyAside(name);
   files.keep(name, pair);
-  const until = new Date(validity.nowMs + validity.days * 24 * 60 * 60 * 1_000);
+  const until = files.endOf(pair.cert);
   if (given.flags.has("json")) {
     return io.out(jsonLine({ ca: files.authorityPath, cert, key, valid_until: until.toISOString() }));
   }
@@ -192,9 +192,9 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
   const nowMs = Date.now();
   const authorities = files.authorities();
   const found = files.all().map(({ path, certificate }) => {
-    const { subjectAltName, validFrom, validTo } = certificate;
+    const { subjectAltName, validFrom } = certificate;
     const { cluster, node, client } = nameInCertificate(subjectAltName) ?? {};
-    const [from, until] = [new Date(validFrom), new Date(validTo)];
+    const [from, until] = [new Date(validFrom), files.endOf(certificate.toString())];
     const isTrusted = files.isFrom(certificate, authorities);
     const isValid = isTrusted && +from <= nowMs && nowMs < +until;
     return { path, cluster, node, client, from, until, isTrusted, isValid };

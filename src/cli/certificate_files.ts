@@ -8,7 +8,8 @@
  * @module
  */
 import type { X509Certificate } from "node:crypto";
-import { isIssuedBy, pemsIn } from "../../packraft/mod.ts";
+import { isIssuedBy, issuersOf, pemsIn } from "../../packraft/mod.ts";
+import { lastEndMsOf } from "../platform/deno/credentials.ts";
 import type { KeyPair } from "./authority.ts";
 import { CommandError } from "./errors.ts";
 import { IoError } from "./io.ts";
@@ -44,6 +45,13 @@ export class CertificateFiles {
       throw new CommandError(
         "noAuthority",
         `${this.directory} has no authority; make one first: drafty cert init`,
+      );
+    }
+    const { validTo } = new Certificate(cert);
+    if (Date.parse(validTo) < Date.now()) {
+      throw new CommandError(
+        "noAuthority",
+        `the authority in ${this.authorityPath} ended on ${validTo}; make a new one first: drafty cert init --next`,
       );
     }
     const path = this.keyPathOf(cert);
@@ -91,6 +99,14 @@ export class CertificateFiles {
   /** Whether one of these authorities has made the certificate, or is it. */
   isFrom(certificate: X509Certificate, authorities: readonly string[]): boolean {
     return isIssuedBy(certificate, authorities.map((pem) => new Certificate(pem)));
+  }
+
+  /** When the certificate ends, or its authority if that is earlier. */
+  endOf(pem: string): Date {
+    const certificate = new Certificate(pem);
+    const issuers = issuersOf(certificate, this.authorities().map((one) => new Certificate(one)));
+    const authorityEndsMs = issuers.length === 0 ? Infinity : lastEndMsOf(issuers);
+    return new Date(Math.min(Date.parse(certificate.validTo), authorityEndsMs));
   }
 
   /** Takes the key with this name out of use. */

@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import * as x509 from "@peculiar/x509";
 import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
+import { makeAuthority } from "../../src/cli/authority.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { readCredentials } from "../../src/platform/deno/credentials.ts";
 import { altered, CLUSTER, HOME } from "../platform/deno/certificates.ts";
@@ -244,3 +245,22 @@ certTest(
     }
   },
 );
+
+certTest("a certificate ends with its authority", async (dir) => {
+  await run("cert", "init", "--dir", dir, "--days", "2");
+  const made = JSON.parse((await run("cert", "node", "1", "--dir", dir, "--json")).out);
+  const [authority, own] = JSON.parse((await run("cert", "show", "--dir", dir, "--json")).out);
+  const endsMs = Date.parse(authority.valid_until);
+  assertEquals([made.valid_until, own.valid_until], [authority.valid_until, authority.valid_until]);
+  const taken = readCredentials(nodeFiles(dir), NODE_1, endsMs);
+  assertEquals([taken.endsMs, taken.endsWithAuthority], [endsMs, true]);
+  assertThrows(
+    () => readCredentials(nodeFiles(dir), NODE_1, endsMs + 1),
+    DraftyError,
+    "make a new authority",
+  );
+
+  const ended = await makeAuthority({ nowMs: Date.now() - 5 * 86_400_000, days: 2 });
+  Deno.writeTextFileSync(nodeFiles(dir).ca, ended.cert);
+  assertMatch((await run("cert", "node", "1", "--dir", dir)).err, /ended on .*drafty cert init --next/);
+});

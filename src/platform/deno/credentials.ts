@@ -7,7 +7,7 @@ import type { X509Certificate } from "node:crypto";
 import {
   type CertifiedName,
   DraftyError,
-  isIssuedBy,
+  issuersOf,
   nameInCertificate,
   pemsIn,
   wordsOfName,
@@ -30,8 +30,10 @@ export interface Credentials {
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
-  /** When the certificate of the node ends, in milliseconds since 1970. */
+  /** When the certificate of the node ends, or its authority if that is earlier; in milliseconds since 1970. */
   readonly endsMs: number;
+  /** Whether it is the authority. Then a renewal by the same one does not help. */
+  readonly endsWithAuthority?: boolean;
 }
 
 export type CredentialsErrorCode = "badCertificate";
@@ -63,13 +65,29 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
       `tls.key ${paths.key} is not the key of the certificate in ${paths.cert}; give the two files that were made together`,
     );
   }
-  if (!isIssuedBy(own, authorities)) {
+  const issuers = issuersOf(own, authorities);
+  if (issuers.length === 0) {
     throw new CredentialsError(
       `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add ` +
         "its authority, also an intermediate one (it has to sign with P-256, P-384, Ed25519, or RSA without PSS)",
     );
   }
-  return { ca, cert, key, endsMs: Date.parse(own.validTo) };
+  const authorityEndsMs = lastEndMsOf(issuers);
+  if (authorityEndsMs < nowMs) {
+    throw new CredentialsError(
+      `tls.ca ${paths.ca}: the authority of ${paths.cert} ended on ${
+        new Date(authorityEndsMs).toISOString()
+      }; ` +
+        "make a new authority, and new certificates with it",
+    );
+  }
+  const endsMs = Math.min(Date.parse(own.validTo), authorityEndsMs);
+  return { ca, cert, key, endsMs, endsWithAuthority: endsMs === authorityEndsMs };
+}
+
+/** When the last of these certificates ends. */
+export function lastEndMsOf(certificates: readonly X509Certificate[]): number {
+  return Math.max(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
 
 function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): string | undefined {

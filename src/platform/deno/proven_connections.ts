@@ -12,12 +12,13 @@ import { isIssuedBy } from "../../../packraft/mod.ts";
 export class ProvenConnections {
   readonly #open = new Map<TLSSocket, { readonly certificate: X509Certificate; readonly endsMs: number }>();
 
-  add(socket: TLSSocket, certificate: X509Certificate): void {
-    this.#open.set(socket, { certificate, endsMs: Date.parse(certificate.validTo) });
+  add(socket: TLSSocket, certificate: X509Certificate, authorityEndsMs: number): void {
+    const endsMs = Math.min(Date.parse(certificate.validTo), authorityEndsMs);
+    this.#open.set(socket, { certificate, endsMs });
     socket.once("close", () => this.#open.delete(socket));
   }
 
-  /** Closes those whose certificate has ended. */
+  /** Closes those whose certificate has ended, or its authority. */
   closeEnded(nowMs: number): void {
     for (const [socket, { endsMs }] of this.#open) if (endsMs < nowMs) socket.destroy();
   }

@@ -125,7 +125,7 @@ async function tlsDoorOf({ config, node }: NodeOptions, tell: Log) {
 function certificateEnd(endsMs: number): Family {
   return gauge(
     "drafty_certificate_end_timestamp_seconds",
-    "When the certificate of the node ends, in seconds since 1970.",
+    "When the certificate of the node ends, or its authority, in seconds since 1970.",
     endsMs / 1_000,
   );
 }

@@ -102,7 +102,8 @@ export class TlsDoor implements NodeCertificate {
     const leftMs = this.endsMs - Date.now();
     if (leftMs > WARNING_MS) return undefined;
     const end = leftMs < 0 ? "that has ended" : `that ends in ${Math.floor(leftMs / DAY_MS)} days`;
-    return `in need of a new certificate: it has one ${end}, and without one no other node talks to it`;
+    const what = this.#identity.credentials.endsWithAuthority ? "authority" : "certificate";
+    return `in need of a new ${what}: it has one ${end}, and without one no other node talks to it`;
   }
 
   #remind(): void {
