@@ -325,3 +325,10 @@ lockTest("a signal that outlives elect keeps nothing of its locks", async (_clus
     "the signal still reaches the lock, and so all that listens to it",
   );
 });
+
+lockTest("the database of the locks is not dropped: a lock would have two holders", async (_, client) => {
+  const [one, other] = [await client(), await client()];
+  await using lock = await one.lock("door");
+  await assertRejects(() => other.dropDatabase("drafty.locks"), RequestError, "the queues of all locks");
+  assertEquals((await other.holder("door"))?.token, lock.token);
+});

@@ -88,8 +88,15 @@ export class DraftyStore implements AsyncDisposable {
     return spaces.filter(({ space }) => space !== "" && space !== LOCK_SPACE);
   }
 
-  /** Removes a database and all its entries. */
+  /** Removes a database and all its entries. That of the locks is refused. */
   async dropDatabase(name: string, options?: CallOptions): Promise<void> {
+    // A holder watches only its lease, which would stay. It would go on beside the next holder.
+    if (name === LOCK_SPACE) {
+      throw new RequestError(
+        `database ${name} has the queues of all locks, and no holder would learn of its loss; ` +
+          "end the holder of a lock, and the lock goes with its lease",
+      );
+    }
     const { result } = await this.#calls.command("dropSpace", { space: this.database(name).space }, options);
     if (result.status !== "done") throw refusedBy(result);
   }
