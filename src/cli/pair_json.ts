@@ -7,6 +7,7 @@
  * {"db":"default","key":["users",1],"json":{"name":"ada"}}  in a database, data of JavaScript
  * {"db":"default","key":["hits"],"u64":"7"}                 a number of 64 bits
  * {"db":"default","key":["when"],"v8":"ff0f44..."}          data that JSON cannot hold, as V8 writes it
+ * {"db":"default","key":{"tuple":"210007ffffffffffff"},...} a tuple that JSON would change, as its bytes
  * ```
  *
  * `expires_at` and `ttl_ms` say when a pair ends. `leased` is true for a pair with a lease. `import` skips such pairs,
@@ -14,7 +15,9 @@
  *
  * @module
  */
+import { compareBytes } from "../../packraft/mod.ts";
 import { type EncodedValue, encodeTupleKey, encodeV8, type Entry, type Lifetime } from "../client/mod.ts";
+import { tupleIn } from "../encodings/mod.ts";
 import { readableData } from "../explanation/showable_data.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
@@ -30,12 +33,19 @@ export function pairJson(space: string, entry: Entry, isLeased = false): JsonObj
   const { key, expiresAt, ttlMs } = entry;
   return {
     ...(space === "" ? {} : { db: space }),
-    key: jsonOfKey(space, key),
+    key: exactJsonOfKey(space, key),
     ...storedJson(entry),
     ...(expiresAt === undefined ? {} : { expires_at: expiresAt.toISOString() }),
     ...(ttlMs === undefined ? {} : { ttl_ms: ttlMs }),
     ...(isLeased ? { leased: true } : {}),
   };
+}
+
+/** A NaN has several bit patterns, and each is a key of its own. As parts of a tuple they would all become one. */
+function exactJsonOfKey(space: string, key: Uint8Array): unknown {
+  const tuple = space === "" ? undefined : tupleIn(key);
+  const wouldChange = tuple !== undefined && compareBytes(encodeTupleKey(tuple), key) !== 0;
+  return wouldChange ? { tuple: key.toHex() } : jsonOfKey(space, key);
 }
 
 function storedJson(entry: Entry): JsonObject {
@@ -56,6 +66,11 @@ function storedJson(entry: Entry): JsonObject {
 export function keyOfJson(key: unknown, database: string, where: string): TypedKey {
   if (Array.isArray(key)) {
     return { space: database, bytes: encodeTupleKey(key.map((part) => partOf(part, where))) };
+  }
+  if (typeof key === "object" && key !== null && "tuple" in key) {
+    const bytes = bytesOfJson({ hex: key.tuple }, `${where}: the key`);
+    if (tupleIn(bytes) !== undefined) return { space: database, bytes };
+    throw new UsageError(`${where}: the key ${key.tuple} is no tuple; give the line as export wrote it`);
   }
   return { space: "", bytes: bytesOfJson(key, `${where}: the key`) };
 }

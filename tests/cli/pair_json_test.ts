@@ -113,3 +113,19 @@ Deno.test("a pair that ends after the last day of a Date does not end an export"
   const pair = pairJson("", entryOf(Uint8Array.of(107), typedValue(NO_OPTIONS, "", "v"), more));
   assertEquals(lifetimeOfJson(pair, "line 1"), { expiresAt: new Date("+275760-09-13T00:00:00Z") });
 });
+
+Deno.test("keys with different NaNs stay different keys", () => {
+  const value = typedValue(NO_OPTIONS, "shop", "v");
+  const keys = ["21fff8000000000000", "210007ffffffffffff"].map((hex) => Uint8Array.fromHex(hex));
+  const written = keys.map((key) => objectOf(JSON.stringify(pairJson("shop", entryOf(key, value))), "").key);
+  assertEquals(
+    written.map((key) => keyOfJson(key, "shop", "line 1")),
+    keys.map((bytes) => ({ space: "shop", bytes })),
+  );
+  assertEquals(written[0], [{ number: "NaN" }]);
+  assertThrows(
+    () => keyOfJson({ tuple: "77" }, "shop", "line 1"),
+    UsageError,
+    "line 1: the key 77 is no tuple",
+  );
+});
