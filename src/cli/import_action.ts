@@ -5,7 +5,7 @@
  * @module
  */
 import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
-import { ClientError, RequestError } from "../client/mod.ts";
+import { type AtomicOperation, ClientError, RequestError } from "../client/mod.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
 import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
@@ -128,8 +128,10 @@ class Batch {
   readonly #progress: Progress;
   #space = "";
   #operation;
-  #pending = 0;
+  #pending: ImportedPair[] = [];
   #bytes = 0;
+  /** Shrinks when a node refuses a write as too long. Nodes do not tell their `limits.frame_bytes` before. */
+  #maxBytes = BATCH_BYTES;
   /** How many pairs were written. */
   count = 0;
   /** How many were not, by the words for the reason. */
@@ -156,7 +158,7 @@ class Batch {
     // To set it would delete what its key has now.
     if (Number(lifetime.expiresAt) <= Date.now()) return this.#leaveOut("whose time is up");
     const bytes = key.length + value.value.length + PAIR_OVERHEAD_BYTES;
-    const isFull = this.#pending === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
+    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > this.#maxBytes;
     if (space !== this.#space || isFull) {
       await this.flush();
       this.#space = space;
@@ -167,12 +169,30 @@ class Batch {
     } catch (error) {
       throw error instanceof RequestError ? new UsageError(`${where}: ${error.message}`) : error;
     }
-    this.#pending++;
+    this.#pending.push({ key, value, lifetime });
     this.#bytes += bytes;
   }
 
   async flush(): Promise<void> {
-    if (this.#pending === 0) return;
+    const [pairs, operation, bytes] = [this.#pending, this.#operation, this.#bytes];
+    if (pairs.length === 0) return;
+    this.#operation = storeOf(this.#context, this.#space).atomic();
+    [this.#pending, this.#bytes] = [[], 0];
+    try {
+      await this.#commit(operation);
+    } catch (error) {
+      if (!(error instanceof RequestError && error.reason === "frameTooLong") || pairs.length === 1) {
+        throw error;
+      }
+      this.#maxBytes = bytes / 2;
+      for (const pair of pairs) await this.add(this.#space, pair, "a pair");
+      return await this.flush();
+    }
+    this.count += pairs.length;
+    this.#progress.did(pairs.length);
+  }
+
+  async #commit(operation: AtomicOperation): Promise<void> {
     const { io, isJson } = this.#context;
     const waiting = setTimeout(() => {
       if (!isJson) {
@@ -181,11 +201,7 @@ class Batch {
         );
       }
     }, SILENCE_MS);
-    await this.#operation.commit().finally(() => clearTimeout(waiting));
-    this.count += this.#pending;
-    this.#progress.did(this.#pending);
-    this.#operation = storeOf(this.#context, this.#space).atomic();
-    [this.#pending, this.#bytes] = [0, 0];
+    await operation.commit().finally(() => clearTimeout(waiting));
   }
 
   #leaveOut(which: string): void {
