@@ -43,7 +43,7 @@ export const SIM_COMMAND: Command = {
     {
       name: "trace",
       value: "FILE",
-      summary: "write all that happened in the run that is told, in sentences",
+      summary: "write all that happened in the run that is told, in sentences; - prints it",
     },
     { name: "mutants", summary: "put every bug back, one by one, and show which promise it breaks" },
     { name: "json", summary: "print one JSON object" },

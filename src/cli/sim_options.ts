@@ -88,6 +88,9 @@ export async function simOptionsOf(given: Arguments, drawSeed: () => number): Pr
   if (tracePath !== undefined && seeds > 1 && mutant === undefined && told === undefined) {
     throw new UsageError("--trace writes the trace of one run; name it with --seed, and leave --seeds out");
   }
+  if (tracePath === "-" && given.flags.has("json")) {
+    throw new UsageError("--trace - and --json both take standard output; leave --json out, or name a file");
+  }
   const jobs = numberOf(given, "jobs", 1, MAX_JOBS);
   if (jobs !== undefined && mutant !== undefined) {
     throw new UsageError(

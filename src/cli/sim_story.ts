@@ -56,5 +56,6 @@ export function tellingOf(
 /** Saves all events of a recorded run. */
 export function saveTrace(path: string, { lines, traceHash }: RunResult, io: CliIo): void {
   const text = [...sentencesOfTrace(lines), `trace hash ${traceHash}`].join("\n") + "\n";
-  io.save(path, new TextEncoder().encode(text));
+  if (path === "-") io.out(text);
+  else io.save(path, new TextEncoder().encode(text));
 }

@@ -211,3 +211,12 @@ Deno.test("--each and --json are heeded or refused, and never passed over", asyn
   const { exitCode, err } = await run("sim", "--seed", "1", "--each", "--trace", "trace.txt");
   assertEquals([exitCode, err], [2, "drafty: --trace does not go with --each; leave one out\n"]);
 });
+
+Deno.test("drafty sim --trace - prints the trace, and makes no file of that name", async () => {
+  const saved: string[] = [];
+  const args = ["sim", "--scenario", "figure-8", "--trace", "-"];
+  const { out } = await runWith({ save: (path) => void saved.push(path) }, ...args);
+  assertEquals(saved, []);
+  assertMatch(out, /^trace hash [0-9a-f]{16}$/m);
+  assertStringIncludes((await run(...args, "--json")).err, "both take standard output");
+});
