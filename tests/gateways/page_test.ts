@@ -75,3 +75,16 @@ testOnLoopback("an action whose wish never comes gives up its place", async () =
   await connection.read(answer);
   assertMatch(new TextDecoder().decode(answer), /^HTTP\/1.1 400/);
 });
+
+testOnLoopback("a host that is no text is refused, and does not become a member", async () => {
+  await using node = await HttpNode.start();
+  for (const host of [{ toString: 1 }, null, undefined]) {
+    const body = JSON.stringify({ node: 2, host, peerPort: 1, clientPort: 2 });
+    const response = await node.fetch("/page/register", {
+      method: "POST",
+      headers: { "x-drafty-page": "yes" },
+      body,
+    });
+    assertMatch(`${response.status} ${await response.text()}`, /^400 host is .*; give a text/);
+  }
+});

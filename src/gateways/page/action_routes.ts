@@ -38,7 +38,7 @@ export function actionRoutes(way: Way): readonly Route[] {
     action("register", async (client, wish) => {
       const node = numberIn(wish, "node");
       const [peerPort, clientPort] = [numberIn(wish, "peerPort"), numberIn(wish, "clientPort")];
-      await client.register(node, { host: `${wish["host"]}`, peerPort, clientPort });
+      await client.register(node, { host: textIn(wish, "host"), peerPort, clientPort });
       return `Node ${node} is a member; now start it`;
     }),
     action("deregister", async (client, wish) => {
@@ -65,4 +65,10 @@ function numberIn(wish: Wish, name: string): number {
   const value = wish[name];
   if (typeof value === "number" && Number.isSafeInteger(value) && value >= 0) return value;
   throw new BadQuestion(`${name} is ${JSON.stringify(value)}; give a whole number`);
+}
+
+function textIn(wish: Wish, name: string): string {
+  const value = wish[name];
+  if (typeof value === "string") return value;
+  throw new BadQuestion(`${name} is ${JSON.stringify(value)}; give a text`);
 }
