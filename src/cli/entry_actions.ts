@@ -27,7 +27,12 @@ export async function putEntry(
   const version = conditionOf(given);
   if (version !== undefined) operation.check(key, version);
   const committed = await operation.set(key, typedValue(given, space, typed), lifetimeOf(given)).commit();
-  return told(context, committed, { space, bytes: key }, "OK");
+  const exitCode = told(context, committed, { space, bytes: key }, "OK");
+  // In other stores, version 0 stands for a key that does not exist.
+  if (!context.isJson && /^0+$/.test(version ?? "")) {
+    context.io.err(`no key ever has version ${version}; to put a key only if it is new, give --if-absent\n`);
+  }
+  return exitCode;
 }
 
 /** Removes a key. With a required version, it removes the key only if it has that version. */

@@ -83,6 +83,12 @@ processTest("whoever finds no plain keys is told of those in databases", async (
   await fixture.run("delete", '["user",1]');
 });
 
+processTest("whoever takes version 0 for a new key is told of --if-absent", async (fixture) => {
+  const { code, err } = await fixture.run("put", "new", "v", "--if-version", "0".repeat(20));
+  assertEquals(code, 1);
+  assertMatch(err, /new does not exist: nothing was changed\n.*give --if-absent\n/);
+});
+
 processTest("names that other clients have chosen cannot steer the terminal", async (fixture) => {
   const name = "x\x1b[2J";
   const store = storeOf(fixture);
