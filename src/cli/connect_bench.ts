@@ -32,7 +32,7 @@ export async function runConnectBench(options: BenchOptions, io: CliIo): Promise
     using client = new DraftyClient({ servers: cluster.servers, timeoutMs: ELECTION_LIMIT_MS });
     await client.members();
     const rows = await measure(cluster, folder, options);
-    io.out(options.isJson ? `${JSON.stringify(rows.map(jsonOf))}\n` : tableOf(rows, io));
+    io.out(options.isJson ? `${JSON.stringify(rows.map(jsonOf))}\n` : connectTableOf(rows, io));
     return EXIT_CODES.done;
   });
 }
@@ -60,7 +60,7 @@ async function measure(cluster: LocalCluster, folder: string, options: BenchOpti
   return rows;
 }
 
-function tableOf(rows: readonly Row[], io: CliIo): string {
+export function connectTableOf(rows: readonly Row[], io: CliIo): string {
   const head = ["workload", "in flight", "per s", "p50", "p99", "SQLite per s", "ratio"];
   return table(
     head,
@@ -68,13 +68,18 @@ function tableOf(rows: readonly Row[], io: CliIo): string {
       work,
       inflight,
       Math.round(cluster.perSecond).toLocaleString("en-US"),
-      `${cluster.latencies.percentileMs(0.5).toFixed(2)} ms`,
-      `${cluster.latencies.percentileMs(0.99).toFixed(2)} ms`,
+      figure(cluster.latencies.percentileMs(0.5), " ms"),
+      figure(cluster.latencies.percentileMs(0.99), " ms"),
       Math.round(file.perSecond).toLocaleString("en-US"),
-      (cluster.perSecond / file.perSecond).toFixed(2),
+      figure(cluster.perSecond / file.perSecond),
     ]),
     io,
   );
+}
+
+/** In a short run, no call may begin and end in the time that is measured. */
+function figure(value: number, unit = ""): string {
+  return Number.isFinite(value) ? `${value.toFixed(2)}${unit}` : "-";
 }
 
 function jsonOf({ work, inflight, cluster, file }: Row): unknown {

@@ -4,9 +4,10 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { benchValue, fillKv, LatencyHistogram, type LoadFigures } from "../../src/bench/mod.ts";
 import { blockOf, jsonOfFigures, tableOf } from "../../src/cli/bench_report.ts";
+import { connectTableOf } from "../../src/cli/connect_bench.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
-import { permitted, run } from "./capture.ts";
+import { permitted, run, SILENT_IO } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const JSON_KEYS = [
@@ -239,4 +240,10 @@ Deno.test({
       assertEquals((await kv.get<Uint8Array>(["bench", keys - 1])).value?.length, valueBytes);
     }
   },
+});
+
+Deno.test("drafty bench --connect shows a dash where nothing was measured", () => {
+  const nothing = { perSecond: 0, latencies: new LatencyHistogram() };
+  const text = connectTableOf([{ work: "get", inflight: 8, cluster: nothing, file: nothing }], SILENT_IO);
+  assertMatch(text, /get +8 +0 +- +- +0 +-\n/);
 });
