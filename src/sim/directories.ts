@@ -108,7 +108,7 @@ export class Directories {
 
   /** Whether drafty promises anything about what would follow. */
   mayDo(fault: DirectoryFault): boolean {
-    const { nodes, soundness, hasBegun, isChanging, queue } = this.#world;
+    const { nodes, soundness, hasBegun, isChanging, queue, settings } = this.#world;
     switch (fault.kind) {
       case "backUp": {
         const { isUp, replica } = this.#world.machine(fault.node);
@@ -125,7 +125,7 @@ export class Directories {
         return this.#world.mayForget(fault.node);
       case "wrongDirectory":
         if (fault.of === 0) return this.#own.has(fault.node);
-        return !this.isOut(fault.node) && soundness.knowsCluster(fault.of);
+        return fault.of !== fault.node && !this.isOut(fault.node) && soundness.knowsCluster(fault.of);
       case "moveCluster":
         // Some may have forgotten something before: the others have it in their copies.
         return hasBegun && !isChanging && this.#own.size === 0 &&
@@ -133,6 +133,8 @@ export class Directories {
       case "impostor":
         // One at a time: two out of three would find that the third one is in the wrong place.
         if (!fault.isThere) return this.#impostors.has(fault.node);
+        // The impostor of an only node is a whole cluster. It serves each client that has not told it a uid.
+        if (settings.nodes === 1) return false;
         if (this.#isOtherImpostorRemembered(fault.node)) return false;
         if (isChanging || this.#impostors.size > 0 || !soundness.sound.includes(fault.node)) return false;
         // A node that has never heard of its cluster would take any other for it.

@@ -306,6 +306,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   }
 
   mayForget(node: NodeId): boolean {
+    // Its file names nobody whom it could ask, so it may begin a second cluster (docs/operations.md).
+    if (this.settings.nodes === 1 && node === 1) return false;
     // A node that has not begun yet remembers nothing either: a cluster of which a majority has no past cannot help
     // anyone. And while members change, nobody knows yet which nodes must keep a majority.
     return this.soundness.sound.includes(node) && !this.isChanging && !this.directories.isOut(node) &&

@@ -1,6 +1,7 @@
 /** Seeds that failed once, and why. */
 import { assertEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
+import { stormOf } from "../../src/sim/storm.ts";
 
 const KEPT_SEEDS: Readonly<Record<number, string>> = {
   511996866: "a member registered again starts before that is committed, and ends as one that was removed",
@@ -34,5 +35,18 @@ for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
       undefined,
       "with the faults that it had then",
     );
+  });
+}
+
+const STORMS_OF_ONE_NODE: Readonly<Record<number, string>> = {
+  2400000004: "a node of another cluster took its place, and served clients that had not told it a uid",
+  2400000017: "it was to start with the directory of another node, and there was none",
+  2400000402: "it lost its disk after the cluster had grown, and began a second one",
+};
+
+for (const [seed, story] of Object.entries(STORMS_OF_ONE_NODE)) {
+  Deno.test(`drafty sim --seed ${seed} --nodes 1 --storm holds: ${story}`, () => {
+    const override = { ...stormOf(Number(seed)), nodes: 1 };
+    assertEquals(runSeed({ seed: Number(seed), override }).failure, undefined);
   });
 }
