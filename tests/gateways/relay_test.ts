@@ -3,10 +3,11 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
+import { Handshakes } from "../../src/gateways/http/handshakes.ts";
 import { RELAY_HOST, SocketPairs } from "../../src/gateways/http/socket_pairs.ts";
 import { StrangerBytes } from "../../src/gateways/http/stranger_bytes.ts";
 import { endlessRequest, NO_WINDOW_FRAME, PREFACE } from "../chaos/http2_frames.ts";
-import { HOST, testOnLoopback, until } from "../node/loopback.ts";
+import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
 import { certified, CLUSTER, HOME } from "../platform/deno/certificates.ts";
 
 const TOKEN = { authorization: "x" };
@@ -15,12 +16,15 @@ const bytesOf = (text: string) => new TextEncoder().encode(text);
 type Answer = (request: Request, exchange: Exchange) => Response | Promise<Response>;
 
 /** A port that knows whoever sends `TOKEN`. `said` is what it has logged. */
-async function portOf(answer: Answer, { hasTls = false, frameTimeoutMs = 60_000 } = {}) {
+async function portOf(
+  answer: Answer,
+  { hasTls = false, frameTimeoutMs = 60_000, httpConnections = DEFAULT_LIMITS.httpConnections } = {},
+) {
   const said: string[] = [];
   const listener = new HttpListener({ answer, close() {} }, {
     hostname: HOST,
     port: 0,
-    limits: { ...DEFAULT_LIMITS, frameTimeoutMs },
+    limits: { ...DEFAULT_LIMITS, frameTimeoutMs, httpConnections },
     certificate: hasTls ? await certified({ cluster: CLUSTER, node: 1 }) : undefined,
     isKnown: (request) => request.headers.has("authorization"),
     onTrouble: (_kind, what) => said.push(what),
@@ -167,4 +171,48 @@ testOnLoopback("each pair gets its own two ends, and another program that connec
     near.close();
     assertEquals(await rest(socket), `${number}`);
   }));
+});
+
+testOnLoopback(
+  "strangers with TLS who take nothing count after they were closed, until they go",
+  async () => {
+    let chunkCount = 0;
+    const pull = (
+      body: ReadableStreamDefaultController,
+    ) => (chunkCount++, body.enqueue(new Uint8Array(65_536)));
+    const answer: Answer = ({ method }) =>
+      new Response(method === "GET" ? new ReadableStream({ pull }) : "hello");
+    await using port = await portOf(answer, { hasTls: true, httpConnections: 1 });
+    {
+      using strangers = new DisposableStack();
+      // Each takes the place of the one before, whose descriptor Deno keeps.
+      for (let i = 0; !port.said.some((what) => what.includes("accepts nobody while 4 connections")); i++) {
+        assert(i < 16, "the port accepts more and more of them");
+        const options = { hostname: "localhost", caCerts: [HOME.cert] };
+        const stranger = strangers.use(await Deno.startTls(await port.connect(), options));
+        let seenCount = chunkCount;
+        await send(stranger, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+        await until(() => chunkCount > seenCount, "its answer begins");
+        while (seenCount < chunkCount) {
+          seenCount = chunkCount;
+          await pause(100);
+        }
+      }
+    }
+    using client = clientOf(false);
+    assertEquals(await (await fetch(port.url, { client, method: "POST" })).text(), "hello");
+  },
+);
+
+Deno.test("a socket that ends makes no room while those that cannot end are too many", async () => {
+  const handshakes = new Handshakes(1, () => {});
+  const ends = Array.from({ length: 5 }, () => Promise.withResolvers<void>());
+  for (const { promise } of ends) handshakes.end({ closeWrite: () => promise, close() {} });
+  let hasRoom = false;
+  const room = handshakes.whenRoom().then(() => hasRoom = true);
+  ends[0]?.resolve();
+  await pause(0);
+  assert(!hasRoom);
+  ends[1]?.reject(new Error("reset"));
+  await room;
 });

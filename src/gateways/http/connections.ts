@@ -162,8 +162,8 @@ export class HttpConnections {
   close(): void {
     closeQuietly(this.#listener);
     this.#pairs.close();
-    this.#handshakes.close();
     this.#table.closeAll();
+    this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
   }
 
   #handleConnection(socket: Deno.Conn | Deno.TlsConn): void {
@@ -190,6 +190,7 @@ export class HttpConnections {
         this.#weigh(connection);
       },
       serve: (far) => this.#serveOn(connection, far),
+      hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
       failed: (error) => this.#acceptFailed(failureOf(error)),
       ended: () => {
         this.#table.delete(connection);

@@ -27,6 +27,8 @@ export interface Gate {
 export interface RelayUser extends Gate {
   /** Lets the server speak on this socket. */
   serve(far: Deno.Conn): void;
+  /** Closes the socket of the client. */
+  hangUp(socket: Deno.Conn): void;
   /** No pair could be made, or `serve` has thrown. */
   failed(error: unknown): void;
   /** One side has ended the connection, and the relay is closed. */
@@ -37,7 +39,8 @@ export class Relay {
   readonly remoteHost: string;
   readonly #socket: Deno.Conn;
   #near: NearEnd | undefined;
-  #hasBegun = false;
+  /** Undefined until the relay has begun. */
+  #user: RelayUser | undefined;
   #isClosed = false;
 
   constructor(socket: Deno.Conn) {
@@ -47,7 +50,7 @@ export class Relay {
 
   /** Relays until the server has ended and all its bytes have left, or until a socket breaks. */
   begin(pairs: SocketPairs, user: RelayUser): void {
-    this.#hasBegun = true;
+    this.#user = user;
     const end = () => {
       this.close();
       user.ended();
@@ -60,14 +63,14 @@ export class Relay {
     if (this.#isClosed) return;
     this.#isClosed = true;
     // A handshake keeps its descriptor if it is closed, and nobody would count it any more (`handshakes.ts`).
-    if (this.#hasBegun) closeQuietly(this.#socket);
+    this.#user?.hangUp(this.#socket);
     this.#near?.close();
   }
 
   async #run(pairs: SocketPairs, user: RelayUser, end: () => void): Promise<void> {
     // A silent connection gets neither a pair nor buffers: a flood of them takes one descriptor each.
     const first = await this.#read(new Uint8Array(await user.room()), user);
-    if (first === undefined) return;
+    if (first === undefined || this.#isClosed) return;
     const fail = (error: unknown) => {
       if (!this.#isClosed) user.failed(error);
       end();
