@@ -216,3 +216,24 @@ Deno.test("a socket that ends makes no room while those that cannot end are too 
   ends[1]?.reject(new Error("reset"));
   await room;
 });
+
+testOnLoopback(
+  "pairs that lack descriptors at the same moment make room once, and not once each",
+  async () => {
+    await using port = await portOf(() => new Response("hello"));
+    using stack = new DisposableStack();
+    const silent = [];
+    for (let i = 0; i < 200; i++) silent.push(stack.use(await port.connect()));
+    await until(() => port.listener.counts.open === 200, "all are accepted");
+    const { connect } = Deno;
+    stack.defer(() => Object.assign(Deno, { connect }));
+    const shortage = Promise.withResolvers<never>();
+    let askedCount = 0;
+    Object.assign(Deno, { connect: () => (askedCount++, shortage.promise) });
+    for (const connection of silent.slice(-3)) await send(connection, bytesOf("G"));
+    await until(() => askedCount === 3, "each wants its pair");
+    shortage.reject(Object.assign(new Error("too many open files"), { code: "EMFILE" }));
+    await until(() => port.listener.counts.closed.crowded > 0, "room is made");
+    assertEquals(port.listener.counts.closed.crowded, 64);
+  },
+);

@@ -10,7 +10,7 @@
 import type { Limits } from "../../config/mod.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/connection_table.ts";
 import type { AcceptFailure } from "../../node/platform.ts";
-import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
+import { acceptAll, failureOf, PAUSE_MS } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
@@ -53,6 +53,8 @@ export class HttpConnections {
     this.#table.closeAs("crowded", connection, "those without a token have sent too much, and this one most")
   );
   #count = 0;
+  /** Set for a moment after room was made. */
+  #cancelPause: (() => void) | undefined;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
   constructor(options: HttpConnectionsOptions) {
@@ -105,7 +107,10 @@ export class HttpConnections {
 
   #acceptFailed({ message, isShortage }: AcceptFailure): void {
     this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
-    if (isShortage) this.#table.makeRoom();
+    // A hundred pairs may fail before the first descriptor is back. If each made room, no client would be left.
+    if (!isShortage || this.#cancelPause !== undefined) return;
+    this.#table.makeRoom();
+    this.#cancelPause = after(PAUSE_MS, () => this.#cancelPause = undefined);
   }
 
   /**
@@ -162,6 +167,7 @@ export class HttpConnections {
   close(): void {
     closeQuietly(this.#listener);
     this.#pairs.close();
+    this.#cancelPause?.();
     this.#table.closeAll();
     this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
   }
