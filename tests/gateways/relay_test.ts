@@ -237,3 +237,26 @@ testOnLoopback(
     assertEquals(port.listener.counts.closed.crowded, 64);
   },
 );
+
+testOnLoopback(
+  "after a long request without a token, the next request does not wait behind its rest",
+  async () => {
+    for (const { hasTls, http2 } of WAYS) {
+      await using port = await portOf(() => new Response("hello"), { hasTls, frameTimeoutMs: 5_000 });
+      using client = clientOf(http2);
+      await (await fetch(port.url, { client, method: "POST", body: new Uint8Array(60_000) })).text();
+      await pause(200); // the rest is on its way by now
+      assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
+    }
+  },
+);
+
+testOnLoopback(
+  "a probe with tiny requests is sent away too, before a few of them fill the room of all",
+  async () => {
+    await using port = await portOf(() => new Response("hello"));
+    using client = clientOf(true);
+    for (let i = 0; i < 150; i++) assertEquals(await (await fetch(port.url, { client })).text(), "hello");
+    assertEquals([port.listener.counts.accepted, port.said], [2, []]);
+  },
+);

@@ -20,7 +20,7 @@ import { Refusal } from "./refusal.ts";
 import { sentence } from "./route.ts";
 import { SocketPairs } from "./socket_pairs.ts";
 import { StrangerBudget } from "./stranger_budget.ts";
-import { EACH_BYTES, StrangerBytes } from "./stranger_bytes.ts";
+import { EACH_BYTES, StrangerBytes, weightOf } from "./stranger_bytes.ts";
 
 export interface HttpConnectionsOptions {
   readonly hostname: string;
@@ -216,7 +216,7 @@ export class HttpConnections {
       connection.heard(true, 0);
       if (!connection.isKnown) {
         if (isKnown(request, peerHost)) this.#welcome(connection);
-        else if (!this.#admitStranger(connection)) return new Response(null, { status: 429 });
+        else if (!this.#admitStranger(connection, request)) return new Response(null, { status: 429 });
       }
       const whenSent = () => info.completed.catch(() => {});
       return connection.owe(handler(request, { peerHost, line, whenSent }));
@@ -229,14 +229,16 @@ export class HttpConnections {
   }
 
   /** Counts a request without a token. Returns false if the connection was closed for it. */
-  #admitStranger(connection: HttpConnection): boolean {
+  #admitStranger(connection: HttpConnection, request: Request): boolean {
     connection.requestCount++;
     this.#weigh(connection);
     if (!this.#strangers.allows(connection)) {
       this.#table.closeAs("crowded", connection, "too many requests without a token");
     }
-    // A probe that keeps its connection is sent away in the normal way, long before it meets the limit.
-    if (connection.sentBytes > EACH_BYTES / 2) void connection.shutdown();
+    // A probe that keeps its connection is sent away in the normal way, long before it meets a limit. So is a client
+    // whose body will use up its bytes: its next request would wait behind the rest, even with a token.
+    const bytes = weightOf(connection.sentBytes, connection.requestCount) + announcedBytes(request);
+    if (bytes > EACH_BYTES / 2) void connection.shutdown();
     return !connection.isClosed;
   }
 
@@ -250,6 +252,11 @@ export class HttpConnections {
     this.#options.onTrouble("internal", `http port: answers 500: ${error}`);
     return sentence(500, "internal error");
   }
+}
+
+/** How long the body of a request may be, by what its head says. */
+function announcedBytes({ method, headers }: Request): number {
+  return Number(headers.get("content-length") ?? (method === "GET" || method === "HEAD" ? 0 : Infinity));
 }
 
 function after(delayMs: number, run: () => void): () => void {

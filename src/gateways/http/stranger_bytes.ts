@@ -14,6 +14,11 @@ const ALL_BYTES = 1024 * 1024;
 /** A request counts as so many bytes more. It may be three bytes long, and its answer may never be taken. */
 const REQUEST_BYTES = 128;
 
+/** What a connection counts for in the limit for all. */
+export function weightOf(sentBytes: number, requestCount: number): number {
+  return sentBytes + requestCount * REQUEST_BYTES;
+}
+
 export class StrangerBytes<Connection extends object> {
   /** Only those that have asked. The server makes nothing bigger of the bytes before the first request. */
   readonly #counts = new Map<Connection, number>();
@@ -28,7 +33,7 @@ export class StrangerBytes<Connection extends object> {
   /** Notes what a stranger has sent so far. If that is too much in all, those go who have sent most. */
   note(connection: Connection, sentBytes: number, requestCount: number): void {
     this.forget(connection);
-    const bytes = sentBytes + requestCount * REQUEST_BYTES;
+    const bytes = weightOf(sentBytes, requestCount);
     this.#counts.set(connection, bytes);
     this.#allBytes += bytes;
     while (this.#allBytes > ALL_BYTES) {
