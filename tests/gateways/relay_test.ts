@@ -4,6 +4,7 @@ import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
 import { Handshakes } from "../../src/gateways/http/handshakes.ts";
+import { Relay } from "../../src/gateways/http/relay.ts";
 import { RELAY_HOST, SocketPairs } from "../../src/gateways/http/socket_pairs.ts";
 import { StrangerBytes } from "../../src/gateways/http/stranger_bytes.ts";
 import { endlessRequest, NO_WINDOW_FRAME, PREFACE } from "../chaos/http2_frames.ts";
@@ -260,3 +261,24 @@ testOnLoopback(
     assertEquals([port.listener.counts.accepted, port.said], [2, []]);
   },
 );
+
+testOnLoopback("a client that ends its side without the goodbye of TLS still gets its answer", async () => {
+  let [readCount, answer] = [0, ""];
+  const client = {
+    remoteAddr: {},
+    read: () => readCount++ === 0 ? Promise.resolve(1) : Promise.reject(new Deno.errors.UnexpectedEof()),
+    write: (bytes: Uint8Array) => (answer += new TextDecoder().decode(bytes), Promise.resolve(bytes.length)),
+  };
+  const pairs = new SocketPairs(() => {});
+  const ended = Promise.withResolvers<void>();
+  new Relay(client as unknown as Deno.Conn).begin(pairs, {
+    room: () => 1,
+    came() {},
+    hangUp() {},
+    serve: (far) => void rest(far).then(() => send(far, bytesOf("hello"))).then(() => far.close()),
+    failed: ended.reject,
+    ended: ended.resolve,
+  });
+  await ended.promise.finally(() => pairs.close());
+  assertEquals(answer, "hello");
+});

@@ -115,11 +115,17 @@ export class Relay {
 
   /** The next bytes of the client; undefined at their end. */
   async #read(buffer: Uint8Array, gate: Gate): Promise<Uint8Array | undefined> {
-    const count = await this.#socket.read(buffer);
+    const count = await this.#socket.read(buffer).catch(asEnd);
     if (count === null) return undefined;
     gate.came(count);
     return buffer.subarray(0, count);
   }
+}
+
+/** A client may end its side without the goodbye of TLS, and still wait for its answer. */
+function asEnd(error: unknown): null {
+  if (error instanceof Deno.errors.UnexpectedEof) return null;
+  throw error;
 }
 
 async function writeAll(socket: Deno.Conn, bytes: Uint8Array): Promise<void> {
