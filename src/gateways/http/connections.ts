@@ -19,8 +19,7 @@ import { Handshakes } from "./handshakes.ts";
 import { Refusal } from "./refusal.ts";
 import { sentence } from "./route.ts";
 import { SocketPairs } from "./socket_pairs.ts";
-import { StrangerBudget } from "./stranger_budget.ts";
-import { EACH_BYTES, StrangerBytes, weightOf } from "./stranger_bytes.ts";
+import { Strangers } from "./strangers.ts";
 
 export interface HttpConnectionsOptions {
   readonly hostname: string;
@@ -48,10 +47,7 @@ export class HttpConnections {
   #renewal = Promise.resolve();
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
-  readonly #strangers = new StrangerBudget<HttpConnection>(() => performance.now());
-  readonly #strangerBytes = new StrangerBytes<HttpConnection>((connection) =>
-    this.#table.closeAs("crowded", connection, "those without a token have sent too much, and this one most")
-  );
+  readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
   #count = 0;
   /** Set for a moment after room was made. */
   #cancelPause: (() => void) | undefined;
@@ -175,7 +171,7 @@ export class HttpConnections {
   #handleConnection(socket: Deno.Conn | Deno.TlsConn): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
-    connection.onClose = () => this.#strangerBytes.forget(connection);
+    connection.onClose = () => this.#strangers.forget(connection);
     const begin = (isSound: boolean) => {
       if (isSound && !connection.isClosed) return this.#relay(connection);
       closeQuietly(socket);
@@ -186,15 +182,10 @@ export class HttpConnections {
   }
 
   #relay(connection: HttpConnection): void {
-    const giveUp = () =>
-      this.#table.closeAs("crowded", connection, `sent more than ${EACH_BYTES} B without a token`);
+    const giveUp = () => this.#strangers.giveUp(connection);
     connection.stream.begin(this.#pairs, {
       room: () => connection.room(this.#options.limits.frameTimeoutMs, giveUp),
-      came: (byteCount) => {
-        if (connection.isKnown) return;
-        connection.sentBytes += byteCount;
-        this.#weigh(connection);
-      },
+      came: (byteCount) => this.#strangers.noteBytes(connection, byteCount),
       serve: (far) => this.#serveOn(connection, far),
       hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
       failed: (error) => this.#acceptFailed(failureOf(error)),
@@ -216,7 +207,7 @@ export class HttpConnections {
       connection.heard(true, 0);
       if (!connection.isKnown) {
         if (isKnown(request, peerHost)) this.#welcome(connection);
-        else if (!this.#admitStranger(connection, request)) return new Response(null, { status: 429 });
+        else if (!this.#strangers.admit(connection, request)) return new Response(null, { status: 429 });
       }
       const whenSent = () => info.completed.catch(() => {});
       return connection.owe(handler(request, { peerHost, line, whenSent }));
@@ -225,26 +216,7 @@ export class HttpConnections {
 
   #welcome(connection: HttpConnection): void {
     connection.becomeKnown();
-    this.#strangerBytes.forget(connection);
-  }
-
-  /** Counts a request without a token. Returns false if the connection was closed for it. */
-  #admitStranger(connection: HttpConnection, request: Request): boolean {
-    connection.requestCount++;
-    this.#weigh(connection);
-    if (!this.#strangers.allows(connection)) {
-      this.#table.closeAs("crowded", connection, "too many requests without a token");
-    }
-    // A probe that keeps its connection is sent away in the normal way, long before it meets a limit. So is a client
-    // whose body will use up its bytes: its next request would wait behind the rest, even with a token.
-    const bytes = weightOf(connection.sentBytes, connection.requestCount) + announcedBytes(request);
-    if (bytes > EACH_BYTES / 2) void connection.shutdown();
-    return !connection.isClosed;
-  }
-
-  #weigh(connection: HttpConnection): void {
-    if (connection.isClosed || !connection.isStranger()) return;
-    this.#strangerBytes.note(connection, connection.sentBytes, connection.requestCount);
+    this.#strangers.forget(connection);
   }
 
   #answerTo(error: unknown): Response {
@@ -252,11 +224,6 @@ export class HttpConnections {
     this.#options.onTrouble("internal", `http port: answers 500: ${error}`);
     return sentence(500, "internal error");
   }
-}
-
-/** How long the body of a request may be, by what its head says. */
-function announcedBytes({ method, headers }: Request): number {
-  return Number(headers.get("content-length") ?? (method === "GET" || method === "HEAD" ? 0 : Infinity));
 }
 
 function after(delayMs: number, run: () => void): () => void {

@@ -1,0 +1,59 @@
+/**
+ * Decides what becomes of connections that have shown no token: they are served, sent away, or closed.
+ *
+ * @module
+ */
+import type { HttpConnection } from "./connection.ts";
+import { StrangerBudget } from "./stranger_budget.ts";
+import { EACH_BYTES, StrangerBytes, weightOf } from "./stranger_bytes.ts";
+
+export class Strangers {
+  readonly #close: (connection: HttpConnection, why: string) => void;
+  readonly #requests = new StrangerBudget<HttpConnection>(() => performance.now());
+  readonly #bytes = new StrangerBytes<HttpConnection>((connection) =>
+    this.#close(connection, "those without a token have sent too much, and this one most")
+  );
+
+  constructor(close: (connection: HttpConnection, why: string) => void) {
+    this.#close = close;
+  }
+
+  /** Counts bytes that a connection has sent, unless it is known. */
+  noteBytes(connection: HttpConnection, byteCount: number): void {
+    if (connection.isKnown) return;
+    connection.sentBytes += byteCount;
+    this.#weigh(connection);
+  }
+
+  /** Counts a request without a token. Returns false if the connection was closed for it. */
+  admit(connection: HttpConnection, request: Request): boolean {
+    connection.requestCount++;
+    this.#weigh(connection);
+    if (!this.#requests.allows(connection)) this.#close(connection, "too many requests without a token");
+    // A probe that keeps its connection is sent away in the normal way, long before it meets a limit. So is a client
+    // whose body will use up its bytes: its next request would wait behind the rest, even with a token.
+    const bytes = weightOf(connection.sentBytes, connection.requestCount) + announcedBytes(request);
+    if (bytes > EACH_BYTES / 2) void connection.shutdown();
+    return !connection.isClosed;
+  }
+
+  /** Closes a connection that has used up its bytes, and has still shown no token. */
+  giveUp(connection: HttpConnection): void {
+    this.#close(connection, `sent more than ${EACH_BYTES} B without a token`);
+  }
+
+  /** The connection has shown a token, or has ended. */
+  forget(connection: HttpConnection): void {
+    this.#bytes.forget(connection);
+  }
+
+  #weigh(connection: HttpConnection): void {
+    if (connection.isClosed || !connection.isStranger()) return;
+    this.#bytes.note(connection, connection.sentBytes, connection.requestCount);
+  }
+}
+
+/** How long the body of a request may be, by what its head says. */
+function announcedBytes({ method, headers }: Request): number {
+  return Number(headers.get("content-length") ?? (method === "GET" || method === "HEAD" ? 0 : Infinity));
+}
