@@ -166,7 +166,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     if (size <= HELD_BACK) return;
     this.#shortage = { maxConnections: size - HELD_BACK, untilMs: this.#options.timers.now() + SHORTAGE_MS };
     const idle = [...this.#connections].filter((connection) => !connection.isOwedAnAnswer());
-    for (const connection of idle.sort((a, b) => a.heardMs - b.heardMs).slice(0, HELD_BACK)) {
+    // Clients go last: a watch is always quieter than the flood that has taken the descriptors.
+    const rankOf = (connection: Connection) => Number(connection.hasSpoken && !connection.isStranger());
+    idle.sort((a, b) => rankOf(a) - rankOf(b) || a.heardMs - b.heardMs);
+    for (const connection of idle.slice(0, HELD_BACK)) {
       this.#close(connection, "crowded", "the system gives no more descriptors (ulimit -n)");
     }
   }

@@ -259,6 +259,19 @@ testOnLoopback(
   },
 );
 
+testOnLoopback(
+  "ConnectionTable.makeRoom() spares a quiet client while others have said nothing",
+  async () => {
+    using fixture = new Fixture();
+    const client = await fixture.add("client");
+    client.heard(true, 0);
+    fixture.nowMs++;
+    for (let count = 1; count <= 70; count++) await fixture.add(`${count}`);
+    fixture.table.makeRoom();
+    assertEquals([client.isClosed, fixture.closed.length], [false, 64]);
+  },
+);
+
 testOnLoopback("ConnectionTable bounds what waits of incomplete frames: the oldest goes first", async () => {
   using fixture = new Fixture();
   const [old, done, young] = [
