@@ -13,8 +13,9 @@
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
 
-/** Each direction has a buffer of this size. */
-const BUFFER_BYTES = 32 * 1024;
+/** The buffer of a direction begins small, for most connections are probes, watches or floods. It grows when it was full. */
+const FIRST_BUFFER_BYTES = 2 * 1024;
+const MAX_BUFFER_BYTES = 32 * 1024;
 
 /** Decides how much a client may send. */
 export interface Gate {
@@ -68,9 +69,10 @@ export class Relay {
   }
 
   async #run(pairs: SocketPairs, user: RelayUser, end: () => void): Promise<void> {
-    // A silent connection gets neither a pair nor buffers: a flood of them takes one descriptor each.
-    const first = await this.#read(new Uint8Array(await user.room()), user);
-    if (first === undefined || this.#isClosed) return;
+    // A silent connection gets no pair: a flood of them takes one descriptor each.
+    const buffer = new Uint8Array(FIRST_BUFFER_BYTES);
+    const first = await this.#read(buffer, user);
+    if (first === null || this.#isClosed) return;
     const fail = (error: unknown) => {
       if (!this.#isClosed) user.failed(error);
       end();
@@ -87,39 +89,44 @@ export class Relay {
     this.#near = near;
     withoutDelay(this.#socket);
     // The server may close before it has read all. Its last answer must still leave, so only the way out ends the relay.
-    this.#carryIn(first, withoutDelay(near.socket), user).catch(end);
+    this.#carryIn(buffer, first, withoutDelay(near.socket), user).catch(end);
     await this.#carryOut(near.socket);
   }
 
-  /** Rejects if the socket of the client breaks. */
-  async #carryIn(first: Uint8Array, near: Deno.Conn, gate: Gate): Promise<void> {
-    const buffer = new Uint8Array(BUFFER_BYTES);
-    for (let bytes: Uint8Array | undefined = first; bytes !== undefined;) {
+  /** Begins with `count` bytes in `buffer`. Rejects if the socket of the client breaks. */
+  async #carryIn(buffer: Uint8Array, count: number | null, near: Deno.Conn, gate: Gate): Promise<void> {
+    while (count !== null) {
       try {
-        await writeAll(near, bytes);
+        await writeAll(near, buffer.subarray(0, count));
       } catch {
         return;
       }
-      bytes = await this.#read(buffer.subarray(0, await gate.room()), gate);
+      buffer = bufferAfter(buffer, count);
+      count = await this.#read(buffer, gate);
     }
     // A client that has said all may still wait for its answer.
     await near.closeWrite().catch(() => {});
   }
 
   async #carryOut(near: Deno.Conn): Promise<void> {
-    const buffer = new Uint8Array(BUFFER_BYTES);
+    let buffer: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
     for (let count = await near.read(buffer); count !== null; count = await near.read(buffer)) {
       await writeAll(this.#socket, buffer.subarray(0, count));
+      buffer = bufferAfter(buffer, count);
     }
   }
 
-  /** The next bytes of the client; undefined at their end. */
-  async #read(buffer: Uint8Array, gate: Gate): Promise<Uint8Array | undefined> {
-    const count = await this.#socket.read(buffer).catch(asEnd);
-    if (count === null) return undefined;
-    gate.came(count);
-    return buffer.subarray(0, count);
+  /** Reads what the gate lets in. Resolves to the number of bytes; to null at their end. */
+  async #read(buffer: Uint8Array, gate: Gate): Promise<number | null> {
+    const count = await this.#socket.read(buffer.subarray(0, await gate.room())).catch(asEnd);
+    if (count !== null) gate.came(count);
+    return count;
   }
+}
+
+/** The buffer for the next read, after one of `count` bytes. */
+function bufferAfter(buffer: Uint8Array, count: number): Uint8Array {
+  return count === buffer.length && count < MAX_BUFFER_BYTES ? new Uint8Array(4 * count) : buffer;
 }
 
 /** A client may end its side without the goodbye of TLS, and still wait for its answer. */
