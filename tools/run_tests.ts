@@ -40,12 +40,14 @@ const WITH_MUTANTS = [
   "sim_command_test.ts",
   "story_test.ts",
 ];
-/** Thousands of broken frames and of crashes, and waits for certificates and for a process. */
+/** Thousands of broken frames, of schedules and of crashes, and waits for certificates and for a process. */
 const LONG_PARTS = [
   "tests/client/caller_test.ts",
   "tests/client/tls_test.ts",
   "tests/packraft/changed_bytes_test.ts",
   "tests/packraft/fuzz_test.ts",
+  "tests/raft/membership_property_test.ts",
+  "tests/raft/restored_cluster_property_test.ts",
   "tests/replica/kept_memory_test.ts",
   "tests/storage/damage_test.ts",
   "tests/storage/history_test.ts",
@@ -60,6 +62,7 @@ const LONG_WAITS = [
   "making_test.ts",
   "offline_test.ts",
   "peer_link_test.ts",
+  "service_test.ts",
   "store_commands_test.ts",
 ];
 /** The classroom is one-shot in any case; the others are not about messages between nodes, or ignore the setting. */
@@ -82,8 +85,8 @@ const NOT_ONE_SHOT = [
   "watches_test.ts",
   "wrong_clocks_test.ts",
 ];
-/** One of each kind: a leader dies, a stranger is refused, a read is served anywhere. */
-const SHORT_PROCESS_TESTS = ["failover_test.ts", "identity_test.ts", "reads_test.ts"];
+/** One of each kind: a leader dies, a read is served anywhere. */
+const SHORT_PROCESS_TESTS = ["failover_test.ts", "reads_test.ts"];
 /** What they measure is how long clients have to wait: they run alone. */
 const TIMED = [
   "tests/chaos/system_call_test.ts",

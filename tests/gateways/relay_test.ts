@@ -53,6 +53,8 @@ async function rest(connection: Deno.Conn): Promise<string> {
 }
 
 const WAYS = [false, true].flatMap((hasTls) => [false, true].map((http2) => ({ hasTls, http2 })));
+/** Side by side: a port with a stranger who was held back takes 1.5 s to close. */
+const inEachWay = (run: (way: typeof WAYS[number]) => Promise<void>) => Promise.all(WAYS.map(run));
 const clientOf = (http2: boolean) => Deno.createHttpClient({ http1: !http2, http2, caCerts: [HOME.cert] });
 
 const FLOODS = {
@@ -109,27 +111,27 @@ testOnLoopback(
   "a client with a token sends and gets any number of bytes, from its first request on",
   async () => {
     const body = Uint8Array.from({ length: 3_000_000 }, (_, i) => i % 251);
-    for (const { hasTls, http2 } of WAYS) {
+    await inEachWay(async ({ hasTls, http2 }) => {
       await using port = await portOf(async (request) => new Response(await request.bytes()), { hasTls });
       using client = clientOf(http2);
       const echo = await (await fetch(port.url, { client, method: "POST", headers: TOKEN, body })).bytes();
       assert(echo.length === body.length && echo.every((byte, i) => byte === body[i]));
       assertEquals(port.said, []);
-    }
+    });
   },
 );
 
 testOnLoopback("a long request without a token still gets its refusal", async () => {
-  for (const { hasTls, http2 } of WAYS) {
+  await inEachWay(async ({ hasTls, http2 }) => {
     await using port = await portOf(() => new Response("no", { status: 401 }), { hasTls });
     using client = clientOf(http2);
     const response = await fetch(port.url, { client, method: "POST", body: new Uint8Array(800_000) });
     assertEquals([response.status, await response.text()], [401, "no"]);
-  }
+  });
 });
 
 testOnLoopback("a probe that keeps its connection gets every answer, on new ones", async () => {
-  for (const { hasTls, http2 } of WAYS) {
+  await inEachWay(async ({ hasTls, http2 }) => {
     await using port = await portOf(() => new Response("hello"), { hasTls });
     using client = clientOf(http2);
     for (let i = 0; i < 30; i++) {
@@ -138,7 +140,7 @@ testOnLoopback("a probe that keeps its connection gets every answer, on new ones
     }
     assert(port.listener.counts.accepted > 2);
     assertEquals(port.said, []);
-  }
+  });
 });
 
 testOnLoopback("a request has the address of its client, and not that of the relay", async () => {
@@ -242,13 +244,13 @@ testOnLoopback(
 testOnLoopback(
   "after a long request without a token, the next request does not wait behind its rest",
   async () => {
-    for (const { hasTls, http2 } of WAYS) {
+    await inEachWay(async ({ hasTls, http2 }) => {
       await using port = await portOf(() => new Response("hello"), { hasTls, frameTimeoutMs: 5_000 });
       using client = clientOf(http2);
       await (await fetch(port.url, { client, method: "POST", body: new Uint8Array(60_000) })).text();
       await pause(200); // the rest is on its way by now
       assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
-    }
+    });
   },
 );
 
