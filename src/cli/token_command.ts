@@ -25,13 +25,15 @@ import { jsonOfKey, keyText } from "./typed_keys.ts";
 /** Nobody can guess this many bytes, so the hash needs no salt and no slow function. */
 const TOKEN_BYTES = 32;
 const DEFAULT_FILE = "tokens.toml";
+/** Another command holds the lock for a moment only. After this long, people should know what keeps theirs. */
+const SILENCE_MS = 1_000;
 
 export async function runToken(given: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = given.positionals;
   if (action === "list" && name === undefined) return list(given, io);
   if (name !== undefined && more.length === 0 && (action === "add" || action === "remove")) {
     // The configuration is read again under the lock: the command before may have named the file in it.
-    using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given));
+    using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given), io);
     return action === "add" ? await add(name, given, io) : remove(name, given, io);
   }
   throw new UsageError(
@@ -175,14 +177,20 @@ function folderOf(path: string): string {
  * The lock is on the folder, because the file is replaced. It is the folder of the file itself: links to it may be in
  * several.
  */
-async function lockedFolderOf(path: string): Promise<Disposable | undefined> {
+async function lockedFolderOf(path: string, io: CliIo): Promise<Disposable | undefined> {
   let folder: Deno.FsFile | undefined;
+  let waiting: ReturnType<typeof setTimeout> | undefined;
   try {
-    folder = Deno.openSync(folderOf(targetOf(path)) || ".");
+    const name = folderOf(targetOf(path)) || ".";
+    folder = Deno.openSync(name);
+    const notice =
+      `waits: another program has locked the folder ${name} (flock); this goes on when that lets go\n`;
+    waiting = setTimeout(() => io.err(notice), SILENCE_MS);
     await folder.lock(true);
   } catch {
     // Some file systems have no such locks. If the folder is missing, the write says so.
   }
+  clearTimeout(waiting);
   return folder;
 }
 

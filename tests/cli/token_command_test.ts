@@ -1,8 +1,10 @@
 /** `drafty token`, on real files. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { parseTokenFile } from "../../src/access/mod.ts";
+import { main } from "../../src/cli/main.ts";
 import { DEFAULT_CLUSTER_TOML, loadClusterConfig } from "../../src/config/mod.ts";
-import { assertSpelling, permitted, run } from "./capture.ts";
+import { eventually } from "../chaos/waiting.ts";
+import { assertSpelling, permitted, run, SILENT_IO } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 
@@ -165,3 +167,21 @@ tokenTest(
     assertEquals(await namesIn(config), ["a", "b", "c"]);
   },
 );
+
+tokenTest("a command that has to wait for the folder says so, and then goes on", async (folder, config) => {
+  await run("token", "add", "a", "--role", "read", "--config", config);
+  using holder = Deno.openSync(folder);
+  holder.lockSync(false);
+  let told = "";
+  const io = { ...SILENT_IO, err: (text: string) => told += text };
+  const removing = main(["token", "remove", "a", "--config", config], io);
+  try {
+    await eventually("a word about the lock", 20_000, () => told !== "");
+    assertEquals(await namesIn(config), ["a"]);
+  } finally {
+    holder.unlockSync();
+    await removing;
+  }
+  assertStringIncludes(told, `waits: another program has locked the folder ${Deno.realPathSync(folder)}/ `);
+  assertEquals([await removing, await namesIn(config)], [0, []]);
+});
