@@ -102,7 +102,8 @@ export function openDirectory(
   const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
   const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
   const created = survey.segments.length === 0 && survey.snapshots.length === 0;
-  if (created) {
+  // Not where segments were lost: a new one has another directory id, and files that are put back would not fit to it.
+  if (created && lock.lastSegment === undefined) {
     publishSegment(settings, 1, firstHeader(owner));
     survey = surveyDirectory(fileSystem, path);
   }

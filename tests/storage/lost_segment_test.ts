@@ -1,7 +1,35 @@
-import { makeDisk } from "./log_fixture.ts";
+import { assertEquals } from "@std/assert";
+import { segmentName } from "../../src/storage/segment_format.ts";
+import { appendAndSync, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
+
+const VOTED = { currentTerm: 1, votedFor: 1 };
 
 Deno.test("a node that was killed misses its last segment, until somebody adopts what is left", () => {
   const disk = makeDisk();
   checkLostSegment(disk, "d", () => disk.killProcess());
+});
+
+/** A disk with three segments in the directory `d`. */
+function withThreeSegments() {
+  const disk = makeDisk();
+  const { storage } = open(disk, { segmentBytes: 1_000 }, "d");
+  for (const index of [1, 2, 3]) appendAndSync(storage, persist(VOTED, entry(index, 1, 1_000)));
+  storage.close();
+  return disk;
+}
+
+Deno.test("a start that finds no segment left makes none before its first batch", () => {
+  const disk = withThreeSegments();
+  for (const sequence of [1, 2, 3]) disk.remove(`d/${segmentName(sequence)}`);
+  open(disk, {}, "d").storage.close();
+  assertEquals(disk.list("d"), ["lock"]);
+
+  const { storage } = open(disk, {}, "d");
+  assertEquals([storage.recovered.recall, storage.recovered.lacksEnd], ["new", true]);
+  appendAndSync(storage, persist(VOTED, entry(1, 1, 10)));
+  storage.close();
+  const next = open(disk, {}, "d").storage;
+  assertEquals([next.recovered.recall, next.recovered.entries.length], ["whole", 1]);
+  next.close();
 });
