@@ -221,6 +221,9 @@ export function whyCopied(
   { lastPath: path, tear, damage, mark }: RecoveredLog,
   { notedMs, lastSegment }: Omit<LockNote, "pid">,
 ): string | undefined {
+  // This comes first: other copies only may be old, and whoever adopts or recovers this one loses writes for certain.
+  const missing = damage === undefined ? missingSegmentOf(segments, lastSegment) : undefined;
+  if (missing !== undefined) return `its last segment, ${missing}, is missing`;
   if (
     owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
     owner.lockIdentity !== lockIdentity
@@ -228,8 +231,6 @@ export function whyCopied(
     return "its lock file is not the one it was made with";
   }
   if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
-  const missing = missingSegmentOf(segments, lastSegment);
-  if (missing !== undefined) return `its last segment, ${missing}, is missing`;
   if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
   const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;

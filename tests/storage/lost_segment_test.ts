@@ -1,4 +1,6 @@
 import { assertEquals } from "@std/assert";
+import { appendAll } from "../../src/storage/disk_guard.ts";
+import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import { appendAndSync, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
@@ -32,4 +34,15 @@ Deno.test("a start that finds no segment left makes none before its first batch"
   const next = open(disk, {}, "d").storage;
   assertEquals([next.recovered.recall, next.recovered.entries.length], ["whole", 1]);
   next.close();
+});
+
+Deno.test("a copy that lacks its last segment says that, and not only that it is a copy", () => {
+  const disk = withThreeSegments();
+  disk.makeDirectory("copy");
+  for (const name of disk.list("d").filter((name) => name !== segmentName(3))) {
+    const file = disk.openAppend(`copy/${name}`, { create: true });
+    appendAll(file, disk.read(`d/${name}`));
+    file.close();
+  }
+  assertEquals(inspectDirectory(disk, "copy").copied, `its last segment, ${segmentName(3)}, is missing`);
 });
