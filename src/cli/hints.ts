@@ -74,7 +74,8 @@ export function hintOf(error: DraftyError): string | undefined {
       return "keep all directories, and start the other nodes with their own; if those are gone for good, " +
         '"drafty recover" goes on from the best one that is left (docs/operations.md)';
     case "missingSegment":
-      return `if it is gone for good, "drafty recover ${hinted.path}" goes on from what is left, and keeps the ` +
+      return "if the cluster has other nodes, start them first: they may have those writes; " +
+        `if it is gone for good, "drafty recover ${hinted.path}" goes on from what is left, and keeps the ` +
         "directory as it is; if no segment is left, move the directory away";
     case "runsElsewhere":
       return "stop one of the two, or start this one under an id of its own";

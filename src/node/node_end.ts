@@ -25,8 +25,8 @@ export function hopeless(
   if (missingSegment !== undefined && without.length === 0) {
     return new DataDirectoryError(
       dataDirectory,
-      `data directory ${dataDirectory} lacks its last segment, ${missingSegment}, and no other voter has the ` +
-        `writes that node ${node} answered from it; put it back, with any other that was taken away`,
+      `data directory ${dataDirectory} lacks its last segment, ${missingSegment}, and node ${node} knows of ` +
+        `no other voter that has the writes which it answered from it; put it back, with any other that was taken away`,
       "missingSegment",
     );
   }

@@ -43,6 +43,8 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
             new RegExp(`lacks its last segment, ${lost.at(-1)}, .*put it back`),
           );
           assertMatch((error && hintOf(error)) ?? "", /"drafty recover .*\/1"/);
+          // The lost files may have named members that came later. To go on without them would split the cluster.
+          assertMatch((error && hintOf(error)) ?? "", /^if the cluster has other nodes, start them first/);
         }
 
         for (const name of lost) Deno.renameSync(`${folder}/${name}`, `${dataDirectory}/${name}`);
