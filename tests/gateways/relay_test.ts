@@ -4,6 +4,7 @@ import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
 import { Handshakes } from "../../src/gateways/http/handshakes.ts";
+import { Refusal } from "../../src/gateways/http/refusal.ts";
 import { Relay } from "../../src/gateways/http/relay.ts";
 import { RELAY_HOST, SocketPairs } from "../../src/gateways/http/socket_pairs.ts";
 import { StrangerBytes } from "../../src/gateways/http/stranger_bytes.ts";
@@ -142,6 +143,21 @@ testOnLoopback("a probe that keeps its connection gets every answer, on new ones
     assertEquals(port.said, []);
   });
 });
+
+const ANSWERS: Record<string, Answer> = {
+  "made at once": () => new Response("hello"),
+  "made later": () => Promise.resolve(new Response("hello")),
+  "a refusal": () => Promise.reject(new Refusal("unauthenticated", "no")),
+};
+
+for (const [name, answer] of Object.entries(ANSWERS)) {
+  testOnLoopback(`the last answer to a stranger says that it is the last, if it is ${name}`, async () => {
+    await using port = await portOf(answer);
+    using probe = await port.connect();
+    await send(probe, bytesOf(`GET / HTTP/1.1\r\nHost: localhost\r\nCookie: ${"x".repeat(17_000)}\r\n\r\n`));
+    assertMatch(await rest(probe), /\r\nconnection: close\r\n/i);
+  });
+}
 
 testOnLoopback("a request has the address of its client, and not that of the relay", async () => {
   if (Deno.build.os !== "linux") return; // only there is 127.0.0.2 an address without more ado

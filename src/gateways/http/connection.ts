@@ -19,6 +19,7 @@ export class HttpConnection extends TrackedConnection<Relay> {
   sentBytes = 0;
   requestCount = 0;
   #isKnown = false;
+  #isEnding = false;
   #owedCount = 0;
   #answeredMs = -Infinity;
   /** Lets the relay read on. */
@@ -63,12 +64,15 @@ export class HttpConnection extends TrackedConnection<Relay> {
   }
 
   /** Keeps the connection until the answer has left. A client sends again a write whose answer was lost. */
+  owe(answer: Response): Response;
+  owe(answer: Response | Promise<Response>): Response | Promise<Response>;
   owe(answer: Response | Promise<Response>): Response | Promise<Response> {
     if (answer instanceof Promise) {
       this.#owedCount++;
       answer.then(this.#answered, this.#answered);
     }
-    return answer;
+    if (!this.#isEnding) return answer;
+    return answer instanceof Promise ? answer.then(asLast) : asLast(answer);
   }
 
   override isOwedAnAnswer(): boolean {
@@ -81,6 +85,7 @@ export class HttpConnection extends TrackedConnection<Relay> {
 
   /** Takes no more requests. Resolves when the answers of those under way have left. */
   shutdown(): Promise<void> {
+    this.#isEnding = true;
     // Deno would wait for the rest of a first request, or for its beginning.
     if (this.hasSpoken) this.server?.shutdown();
     else this.close();
@@ -94,4 +99,13 @@ export class HttpConnection extends TrackedConnection<Relay> {
     this.#release?.();
     this.#closed.resolve();
   }
+}
+
+/**
+ * Deno ends a connection of HTTP/1.1 without a word, and the client would lose the request that it sends next. In HTTP/2
+ * Deno leaves this header out, and says goodbye itself.
+ */
+function asLast(answer: Response): Response {
+  answer.headers.set("connection", "close");
+  return answer;
 }

@@ -211,7 +211,7 @@ export class HttpConnections {
       }
       const whenSent = () => info.completed.catch(() => {});
       return connection.owe(handler(request, { peerHost, line, whenSent }));
-    }, (error) => this.#answerTo(error));
+    }, (error) => connection.owe(this.#answerTo(error)));
   }
 
   #welcome(connection: HttpConnection): void {
