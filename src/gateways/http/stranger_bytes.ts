@@ -7,7 +7,7 @@
  * @module
  */
 
-/** What one connection may send. The head of any request fits in, and the token is in the head. */
+/** What one connection may send. The head of a usual request fits in, and the token is in the head. */
 export const EACH_BYTES = 32 * 1024;
 /** What those who have asked without a token may have sent together. */
 const ALL_BYTES = 1024 * 1024;
