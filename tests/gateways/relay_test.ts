@@ -8,7 +8,7 @@ import { Refusal } from "../../src/gateways/http/refusal.ts";
 import { Relay } from "../../src/gateways/http/relay.ts";
 import { RELAY_HOST, SocketPairs } from "../../src/gateways/http/socket_pairs.ts";
 import { StrangerBytes } from "../../src/gateways/http/stranger_bytes.ts";
-import { endlessRequest, NO_WINDOW_FRAME, PREFACE } from "../chaos/http2_frames.ts";
+import { endlessRequest, NO_WINDOW_FRAME, PING_FRAME, PREFACE } from "../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
 import { certified, CLUSTER, HOME } from "../platform/deno/certificates.ts";
 
@@ -54,30 +54,31 @@ async function rest(connection: Deno.Conn): Promise<string> {
 }
 
 const WAYS = [false, true].flatMap((hasTls) => [false, true].map((http2) => ({ hasTls, http2 })));
-/** Side by side: a port with a stranger who was held back takes 1.5 s to close. */
 const inEachWay = (run: (way: typeof WAYS[number]) => Promise<void>) => Promise.all(WAYS.map(run));
 const clientOf = (http2: boolean) => Deno.createHttpClient({ http1: !http2, http2, caCerts: [HOME.cert] });
 
 const FLOODS = {
-  "empty frames": concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 10_000)]),
-  "requests behind one that waits": bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(3_000)),
+  "empty frames": concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 130_000)]),
+  "requests behind one that waits": bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(33_000)),
 };
 
 for (const [name, flood] of Object.entries(FLOODS)) {
   testOnLoopback(`a stranger who sends ${name} is closed, for Deno would keep them all`, async () => {
     const late = Promise.withResolvers<Response>();
-    await using port = await portOf(() => late.promise, { frameTimeoutMs: 1_000 });
+    await using port = await portOf(() => late.promise);
     using stranger = await port.connect();
     void send(stranger, flood);
     await until(() => port.said.length > 0, "it is closed");
-    assertEquals(port.said, ["http-connection-1: closed, sent more than 32768 B without a token"]);
+    assertEquals(port.said, [
+      "http-connection-1: closed, those without a token have sent too much, and this one most",
+    ]);
     await rest(stranger);
     late.resolve(new Response());
   });
 }
 
 testOnLoopback(
-  "strangers who stay below their own limit meet one for all, and a probe does not",
+  "strangers who each send little meet the limit for all, and a probe does not",
   async () => {
     await using port = await portOf(() => new Response("hello"));
     using stack = new DisposableStack();
@@ -142,6 +143,50 @@ testOnLoopback("a probe that keeps its connection gets every answer, on new ones
     assert(port.listener.counts.accepted > 2);
     assertEquals(port.said, []);
   });
+});
+
+testOnLoopback(
+  "a browser gets all files of a page at once, though each request has long cookies",
+  async () => {
+    await using port = await portOf(() => new Response("hello"), { hasTls: true });
+    using client = clientOf(true);
+    await Promise.all(Array.from({ length: 20 }, async (_, i) => {
+      const headers = { cookie: `${i}`.padEnd(12_000, "!") };
+      assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
+    }));
+    assertEquals(port.said, []);
+  },
+);
+
+testOnLoopback("many probes are sent away before they fill the room of all", async () => {
+  await using port = await portOf(() => new Response("hello"));
+  using probes = new DisposableStack();
+  for (let i = 0; i < 80; i++) {
+    const client = probes.use(clientOf(false));
+    const headers = { cookie: "x".repeat(15_000) };
+    assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
+  }
+  assertEquals(port.said, []);
+});
+
+testOnLoopback("the longest head gets its answer, and not much more is read without a request", async () => {
+  await using port = await portOf(() => new Response("hello"));
+  using client = clientOf(false);
+  const headers = { ...TOKEN, cookie: "x".repeat(60_000) };
+  assertEquals(await (await fetch(port.url, { client, headers })).text(), "hello");
+  using stranger = await port.connect();
+  void send(stranger, concat([PREFACE, ...Array(10_000).fill(PING_FRAME)]));
+  // Each ping is answered with as many bytes.
+  const buffer = new Uint8Array(100_000);
+  let count = 0;
+  while (count < 80_000) count += await stranger.read(buffer) ?? Infinity;
+  const more = (async () => {
+    while (count < Infinity) count += await stranger.read(buffer).catch(() => null) ?? Infinity;
+  })();
+  await pause(200);
+  assert(count < 90_000, `${count} B were answered`);
+  await port.listener.close(() => {});
+  await more;
 });
 
 const ANSWERS: Record<string, Answer> = {

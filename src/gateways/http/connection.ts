@@ -6,12 +6,13 @@
 import { TrackedConnection } from "../../node/tracked_connection.ts";
 import type { ConnectionServer } from "./deno_server.ts";
 import { Relay } from "./relay.ts";
-import { EACH_BYTES } from "./stranger_bytes.ts";
 
 /** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */
 const LEAVING_MS = 1_000;
-/** A stranger sends so much in one turn of the loop. Else hundreds would use up their bytes before any limit is asked. */
+/** A stranger sends so much in one turn of the loop. So the server tells of its request before it has kept much for it. */
 const SLICE_BYTES = 2 * 1024;
+/** What a connection may send before its first request. It is more than the longest head that Deno takes. */
+const HEAD_BYTES = 80 * 1024;
 
 export class HttpConnection extends TrackedConnection<Relay> {
   server: ConnectionServer | undefined;
@@ -42,23 +43,26 @@ export class HttpConnection extends TrackedConnection<Relay> {
 
   becomeKnown(): void {
     this.#isKnown = true;
-    this.#release?.();
   }
 
-  /**
-   * How many bytes may be read next. A connection that has used up its bytes is not closed at once: the token may be
-   * among them, or the answer that says why not may be on its way. After `limitMs`, `giveUp` has to close it.
-   */
-  room(limitMs: number, giveUp: () => void): number | Promise<number> {
+  noteRequest(): void {
+    const isFirst = !this.hasSpoken;
+    this.heard(true, 0);
+    if (isFirst) this.#release?.();
+  }
+
+  /** How many bytes may be read next. If no request ever comes, the table closes the connection as a silent one. */
+  room(): number | Promise<number> {
     if (this.#isKnown || this.isClosed) return Infinity;
     if (this.sentBytes === 0) return SLICE_BYTES;
-    const leftBytes = EACH_BYTES - this.sentBytes;
     return new Promise((resolve) => {
-      const goOn = () => resolve(Math.min(leftBytes, SLICE_BYTES));
-      const timer = leftBytes > 0 ? setTimeout(goOn, 0) : setTimeout(giveUp, limitMs);
+      const timer = this.hasSpoken || this.sentBytes < HEAD_BYTES
+        ? setTimeout(() => this.#release?.(), 0)
+        : undefined;
       this.#release = () => {
+        this.#release = undefined;
         clearTimeout(timer);
-        resolve(Infinity);
+        resolve(SLICE_BYTES);
       };
     });
   }

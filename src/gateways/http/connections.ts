@@ -182,9 +182,8 @@ export class HttpConnections {
   }
 
   #relay(connection: HttpConnection): void {
-    const giveUp = () => this.#strangers.giveUp(connection);
     connection.stream.begin(this.#pairs, {
-      room: () => connection.room(this.#options.limits.frameTimeoutMs, giveUp),
+      room: () => connection.room(),
       came: (byteCount) => this.#strangers.noteBytes(connection, byteCount),
       serve: (far) => this.#serveOn(connection, far),
       hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
@@ -204,7 +203,7 @@ export class HttpConnections {
     connection.server = this.#serve(far, (request, info) => {
       // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
       if (connection.isClosed) return new Response(null, { status: 503 });
-      connection.heard(true, 0);
+      connection.noteRequest();
       if (!connection.isKnown) {
         if (isKnown(request, peerHost)) this.#welcome(connection);
         else if (!this.#strangers.admit(connection, request)) return new Response(null, { status: 429 });

@@ -77,9 +77,11 @@ export class Relay {
       if (!this.#isClosed) user.failed(error);
       end();
     };
+    const served = Promise.withResolvers<void>();
     const near = await pairs.open((far) => {
       try {
         user.serve(withoutDelay(far));
+        served.resolve();
       } catch (error) {
         closeQuietly(far);
         fail(error);
@@ -88,8 +90,10 @@ export class Relay {
     if (near === undefined || this.#isClosed) return near?.close();
     this.#near = near;
     withoutDelay(this.#socket);
+    withoutDelay(near.socket);
+    // Not before the server reads: it would take all slices in one go.
+    served.promise.then(() => this.#carryIn(buffer, first, near.socket, user)).catch(end);
     // The server may close before it has read all. Its last answer must still leave, so only the way out ends the relay.
-    this.#carryIn(buffer, first, withoutDelay(near.socket), user).catch(end);
     await this.#carryOut(near.socket);
   }
 

@@ -7,8 +7,6 @@
  * @module
  */
 
-/** What one connection may send. The head of a usual request fits in, and the token is in the head. */
-export const EACH_BYTES = 32 * 1024;
 /** What those who have asked without a token may have sent together. */
 const ALL_BYTES = 1024 * 1024;
 /** A request counts as so many bytes more. It may be three bytes long, and its answer may never be taken. */
@@ -28,6 +26,10 @@ export class StrangerBytes<Connection extends object> {
   /** @param close closes a connection to make room */
   constructor(close: (connection: Connection) => void) {
     this.#close = close;
+  }
+
+  get isHalfFull(): boolean {
+    return this.#allBytes > ALL_BYTES / 2;
   }
 
   /** Notes what a stranger has sent so far. If that is too much in all, those go who have sent most. */

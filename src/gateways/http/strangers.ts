@@ -5,7 +5,10 @@
  */
 import type { HttpConnection } from "./connection.ts";
 import { StrangerBudget } from "./stranger_budget.ts";
-import { EACH_BYTES, StrangerBytes, weightOf } from "./stranger_bytes.ts";
+import { StrangerBytes, weightOf } from "./stranger_bytes.ts";
+
+/** A stranger keeps its connection until it has sent so much. */
+const KEPT_BYTES = 16 * 1024;
 
 export class Strangers {
   readonly #close: (connection: HttpConnection, why: string) => void;
@@ -30,16 +33,10 @@ export class Strangers {
     connection.requestCount++;
     this.#weigh(connection);
     if (!this.#requests.allows(connection)) this.#close(connection, "too many requests without a token");
-    // A probe that keeps its connection is sent away in the normal way, long before it meets a limit. So is a client
-    // whose body will use up its bytes: its next request would wait behind the rest, even with a token.
+    // Who keeps its connection is sent away in the normal way, long before anybody has to be closed.
     const bytes = weightOf(connection.sentBytes, connection.requestCount) + announcedBytes(request);
-    if (bytes > EACH_BYTES / 2) void connection.shutdown();
+    if (bytes > KEPT_BYTES || this.#bytes.isHalfFull) void connection.shutdown();
     return !connection.isClosed;
-  }
-
-  /** Closes a connection that has used up its bytes, and has still shown no token. */
-  giveUp(connection: HttpConnection): void {
-    this.#close(connection, `sent more than ${EACH_BYTES} B without a token`);
   }
 
   /** The connection has shown a token, or has ended. */
