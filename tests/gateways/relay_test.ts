@@ -345,3 +345,17 @@ testOnLoopback("a client that ends its side without the goodbye of TLS still get
   await ended.promise.finally(() => pairs.close());
   assertEquals(answer, "hello");
 });
+
+testOnLoopback("a connection that ends with an error of HTTP leaves nothing behind in Deno", async () => {
+  const { core } = Reflect.get(Deno, Reflect.get(Deno, "internal"));
+  const before = core.resources();
+  const serverCount = () =>
+    Object.entries(core.resources()).filter(([id, kind]) => kind === "http" && !(id in before)).length;
+  await using port = await portOf(() => new Response("hello"));
+  using stranger = await port.connect();
+  await send(stranger, PREFACE);
+  await until(() => serverCount() === 1, "it has its server");
+  await send(stranger, new Uint8Array(9)); // a frame of data that belongs to no request
+  await rest(stranger);
+  await until(() => serverCount() === 0, "its server is gone");
+});

@@ -50,9 +50,11 @@ export function connectionServer(): ServeConnection {
       if (typeof listener === "function") abort = () => listener();
     };
     const server = serve(socket, { addEventListener }, handler, onError, () => {});
-    server.finished.catch(() => {}); // the relay notices the end
+    const shutdown = () => void server.shutdown().catch(() => {});
+    // The relay notices the end. But after an error Deno keeps the server for ever, unless it is shut down.
+    server.finished.catch(shutdown);
     return {
-      shutdown: () => void server.shutdown().catch(() => {}),
+      shutdown,
       close() {
         closeQuietly({ close: abort });
         server.unref(); // an answer that is still being made must not keep the process alive
