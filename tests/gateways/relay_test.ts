@@ -359,3 +359,14 @@ testOnLoopback("a connection that ends with an error of HTTP leaves nothing behi
   await rest(stranger);
   await until(() => serverCount() === 0, "its server is gone");
 });
+
+testOnLoopback("an answer that is under way when the port closes says that it is the last", async () => {
+  const [asked, late] = [Promise.withResolvers<void>(), Promise.withResolvers<Response>()];
+  await using port = await portOf(() => (asked.resolve(), late.promise));
+  using client = await port.connect();
+  await send(client, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n\r\n"));
+  await asked.promise;
+  void port.listener.close(() => {});
+  late.resolve(new Response("hello"));
+  assertMatch(await rest(client), /\r\nconnection: close\r\n/i);
+});

@@ -31,6 +31,8 @@ export class HttpConnection extends TrackedConnection<Relay> {
     this.tookAll();
     this.#answeredMs = this.heardMs;
   };
+  /** For an answer that is made: the port may have begun to close since its request came. */
+  readonly #finish = (answer: Response) => this.#isEnding ? asLast(answer) : answer;
 
   constructor(luid: string, socket: Deno.Conn) {
     super(luid, new Relay(socket), () => performance.now());
@@ -71,12 +73,10 @@ export class HttpConnection extends TrackedConnection<Relay> {
   owe(answer: Response): Response;
   owe(answer: Response | Promise<Response>): Response | Promise<Response>;
   owe(answer: Response | Promise<Response>): Response | Promise<Response> {
-    if (answer instanceof Promise) {
-      this.#owedCount++;
-      answer.then(this.#answered, this.#answered);
-    }
-    if (!this.#isEnding) return answer;
-    return answer instanceof Promise ? answer.then(asLast) : asLast(answer);
+    if (!(answer instanceof Promise)) return this.#finish(answer);
+    this.#owedCount++;
+    answer.then(this.#answered, this.#answered);
+    return answer.then(this.#finish);
   }
 
   override isOwedAnAnswer(): boolean {
