@@ -205,7 +205,7 @@ for (const [name, answer] of Object.entries(ANSWERS)) {
 }
 
 testOnLoopback("a request has the address of its client, and not that of the relay", async () => {
-  if (Deno.build.os !== "linux") return; // only there is 127.0.0.2 an address without more ado
+  if (Deno.build.os !== "linux") return console.warn("ignored: only Linux has the address 127.0.0.2");
   await using port = await portOf((_request, { peerHost }) => new Response(peerHost));
   using client = Deno.createHttpClient({ localAddress: "127.0.0.2" });
   assertEquals(await (await fetch(port.url, { client })).text(), "127.0.0.2");
@@ -303,7 +303,7 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "after a long request without a token, the next request does not wait behind its rest",
+  "after a long request without a token, the next request is served",
   async () => {
     await inEachWay(async ({ hasTls, http2 }) => {
       await using port = await portOf(() => new Response("hello"), { hasTls, frameTimeoutMs: 5_000 });

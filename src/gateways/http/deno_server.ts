@@ -57,7 +57,7 @@ export function connectionServer(): ServeConnection {
       shutdown,
       close() {
         closeQuietly({ close: abort });
-        server.unref(); // an answer that is still being made must not keep the process alive
+        server.unref(); // after a shutdown the signal has no effect, and nobody waits for the end
       },
     };
   };
