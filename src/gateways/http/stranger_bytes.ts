@@ -1,7 +1,7 @@
 /**
  * Limits the bytes that those without a token may send to Deno's server.
  *
- * Nobody can tell how much of them that server still holds, or in what form: an empty frame of 9 bytes takes about 250.
+ * Nobody can tell how much of them that server still holds, or in what form: an empty frame of 9 bytes takes over 150.
  * So all that a connection has ever sent counts, until it shows a token or ends.
  *
  * @module
