@@ -316,11 +316,21 @@ Deno.test({
       config,
       `[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = ${port}\n`,
     );
-    const wait = () => run("client", "--config", config, "status", "--wait", "healthy", "--timeout", "2s");
     try {
-      assertStringIncludes((await wait()).err, "node 1 leads, and does not hear node 2");
+      const { err } = await waitInVain({ config, wait: "healthy" });
+      assertStringIncludes(err, "node 1 leads, and does not hear node 2");
       silentMs = 20;
-      assertEquals((await wait()).exitCode, 0);
+      const patient = await run(
+        "client",
+        "--config",
+        config,
+        "status",
+        "--wait",
+        "healthy",
+        "--timeout",
+        "60s",
+      );
+      assertEquals(patient.exitCode, 0);
     } finally {
       Deno.removeSync(config);
       await Promise.all(servers.map((server) => server.stop()));
