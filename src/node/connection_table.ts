@@ -76,6 +76,8 @@ export function numbersFrom(
 /** The descriptors that connections leave free for files, for links to peers and for the runtime itself. */
 const HELD_BACK = 64;
 const SHORTAGE_MS = 60_000;
+/** Closed connections give their descriptors back within this time. It is shorter than the pause of a port that lacks one. */
+const GIVING_BACK_MS = 40;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions;
@@ -89,8 +91,8 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   #cancelSweep: (() => void) | undefined;
   #isClosed = false;
   #incompleteBytes = 0;
-  /** After the system ran out of descriptors: how many connections are allowed, and until when. */
-  #shortage: { readonly maxConnections: number; readonly untilMs: number } | undefined;
+  /** After the system ran out of descriptors: how many connections are allowed, and since when. */
+  #shortage: { readonly maxConnections: number; readonly sinceMs: number } | undefined;
 
   constructor(options: ConnectionTableOptions) {
     this.#options = options;
@@ -163,8 +165,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
    */
   makeRoom(): void {
     const size = this.#connections.size;
-    if (size <= HELD_BACK) return;
-    this.#shortage = { maxConnections: size - HELD_BACK, untilMs: this.#options.timers.now() + SHORTAGE_MS };
+    const nowMs = this.#options.timers.now();
+    // Several ports, or a hundred relays, may fail at the same moment. If each made room, no client would be left.
+    if (size <= HELD_BACK || nowMs < (this.#shortage?.sinceMs ?? -Infinity) + GIVING_BACK_MS) return;
+    this.#shortage = { maxConnections: size - HELD_BACK, sinceMs: nowMs };
     const idle = [...this.#connections].filter((connection) => !connection.isOwedAnAnswer());
     // Clients go last: a watch is always quieter than the flood that has taken the descriptors.
     const rankOf = (connection: Connection) => Number(connection.hasSpoken && !connection.isStranger());
@@ -176,7 +180,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   get #maxConnections(): number {
     const { maxConnections, timers } = this.#options;
-    if (this.#shortage === undefined || timers.now() > this.#shortage.untilMs) return maxConnections;
+    if (this.#shortage === undefined || timers.now() > this.#shortage.sinceMs + SHORTAGE_MS) {
+      return maxConnections;
+    }
     return this.#shortage.maxConnections;
   }
 

@@ -28,10 +28,11 @@ class Fixture implements Disposable {
   nowMs = 0;
   isCrowded = false;
 
-  constructor(maxConnections = 100) {
+  constructor(maxConnections = 100, numbers: { maxPerAddress?: number; maxNew?: number } = {}) {
     this.table = new ConnectionTable({
       ...NUMBERS,
       maxConnections,
+      ...numbers,
       maxIncompleteBytes: 1_000,
       frameLimitMs: 5_000,
       idleLimitMs: 60_000,
@@ -250,6 +251,7 @@ testOnLoopback(
     assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [6, "1 crowded", "64 crowded"]);
     await fixture.add("next");
     assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 crowded"]);
+    fixture.nowMs += 50;
     fixture.table.makeRoom(); // so few are not the reason
     assertEquals(fixture.table.size, 6);
     fixture.nowMs += 60_001;
@@ -271,6 +273,17 @@ testOnLoopback(
     assertEquals([client.isClosed, fixture.closed.length], [false, 64]);
   },
 );
+
+testOnLoopback("ConnectionTable.makeRoom() acts once for failures that come together", async () => {
+  using fixture = new Fixture(140, { maxPerAddress: 140, maxNew: 140 });
+  for (let count = 1; count <= 140; count++) await fixture.add(`${count}`);
+  fixture.table.makeRoom();
+  fixture.table.makeRoom();
+  assertEquals(fixture.closed.length, 64);
+  fixture.nowMs += 50;
+  fixture.table.makeRoom();
+  assertEquals(fixture.closed.length, 128);
+});
 
 testOnLoopback("ConnectionTable bounds what waits of incomplete frames: the oldest goes first", async () => {
   using fixture = new Fixture();

@@ -10,7 +10,7 @@
 import type { Limits } from "../../config/mod.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/connection_table.ts";
 import type { AcceptFailure } from "../../node/platform.ts";
-import { acceptAll, failureOf, PAUSE_MS } from "../../platform/deno/accepting_port.ts";
+import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
@@ -49,8 +49,6 @@ export class HttpConnections {
   readonly #handshakes: Handshakes;
   readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
   #count = 0;
-  /** Set for a moment after room was made. */
-  #cancelPause: (() => void) | undefined;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
   constructor(options: HttpConnectionsOptions) {
@@ -103,10 +101,7 @@ export class HttpConnections {
 
   #acceptFailed({ message, isShortage }: AcceptFailure): void {
     this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
-    // A hundred pairs may fail before the first descriptor is back. If each made room, no client would be left.
-    if (!isShortage || this.#cancelPause !== undefined) return;
-    this.#table.makeRoom();
-    this.#cancelPause = after(PAUSE_MS, () => this.#cancelPause = undefined);
+    if (isShortage) this.#table.makeRoom();
   }
 
   /**
@@ -163,7 +158,6 @@ export class HttpConnections {
   close(): void {
     closeQuietly(this.#listener);
     this.#pairs.close();
-    this.#cancelPause?.();
     this.#table.closeAll();
     this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
   }

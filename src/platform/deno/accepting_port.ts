@@ -11,7 +11,7 @@ import { after } from "./timers.ts";
 /** The codes for a lack of descriptors or memory. An immediate retry would fail immediately. */
 const SHORTAGE_CODES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
 /** How long to wait after such a failure. */
-export const PAUSE_MS = 50;
+const PAUSE_MS = 50;
 /**
  * After this many connections, everything else gets a turn. In a flood, connections come without a pause, and closed
  * ones give their descriptors back only in that turn.
