@@ -31,11 +31,18 @@ export const runCheck = onDirectory("check", (path, given, io) => {
 
 /** Damage comes first, because the first problem decides the exit code. */
 function problemsOf(inspection: Inspection): Problem[] {
-  const { damage, lockProblem, unknown, path } = inspection;
+  const { damage, missingSegment, lockProblem, unknown, path } = inspection;
   const problems: Problem[] = damage.map((one) => ({
     text: describeDamage(one),
     exitCode: EXIT_CODES.corruption,
   }));
+  if (missingSegment !== undefined) {
+    problems.push({
+      text:
+        `${path}/${missingSegment}: the last segment is missing: put it back, with any other that was taken away`,
+      exitCode: EXIT_CODES.corruption,
+    });
+  }
   if (lockProblem !== undefined) problems.push({ text: lockProblem, exitCode: EXIT_CODES.corruption });
   for (const name of unknown) {
     problems.push({
@@ -47,7 +54,7 @@ function problemsOf(inspection: Inspection): Problem[] {
 }
 
 function textOf(inspection: Inspection, problems: readonly Problem[]): string[] {
-  const { path, owner, segments, snapshots, tear, copied, superfluous, recall } = inspection;
+  const { path, owner, segments, snapshots, tear, copied, missingSegment, superfluous, recall } = inspection;
   const uid = inspection.clusterUid;
   const whose = owner === undefined
     ? ""
@@ -63,17 +70,20 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
       `a torn tail of ${tear.bytes} B at byte ${tear.offset} of ${tear.path}: power was lost; a start cuts it`,
     );
   }
-  if (copied !== undefined) lines.push(`copied or put back: ${copied}`);
+  if (copied !== undefined && missingSegment === undefined) lines.push(`copied or put back: ${copied}`);
   if (superfluous.length > 0) lines.push(`${counted(superfluous.length, "file")} that a start removes`);
   for (const { text } of problems) lines.push(text);
   if (problems.length > 0) {
-    const next = recall === "lost" ? `; ${NEXT_AFTER_LOSS}` : "";
+    const next = recall === "lost" || missingSegment !== undefined ? `; ${NEXT_AFTER_LOSS}` : "";
     lines.push(`${counted(problems.length, "problem")}${next}`);
-  } else lines.push(VERDICTS[recall]);
+  } else lines.push(segments.length === 0 ? NO_LOG : VERDICTS[recall]);
   return lines;
 }
 
 const NEXT_AFTER_LOSS = "started again, the node fetches what it lacks from the others";
+
+/** The lock file names no segment before the second one. So nothing tells these two cases apart. */
+const NO_LOG = "there is no log: either no node has run here yet, or its files were removed";
 
 const VERDICTS = {
   whole: "every byte is what was written",

@@ -237,7 +237,8 @@ export function whyCopied(
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;
 }
 
-function missingSegmentOf(segments: Survey["segments"], lastSegment = 0): string | undefined {
+/** The name of the last segment, if the lock file tells of it and it is not there. */
+export function missingSegmentOf(segments: Survey["segments"], lastSegment = 0): string | undefined {
   return (segments.at(-1)?.sequence ?? 0) < lastSegment ? segmentName(lastSegment) : undefined;
 }
 

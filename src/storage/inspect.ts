@@ -9,7 +9,7 @@ import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
 import type { Entry, Recall } from "../raft/types.ts";
 import { findChain } from "./segment_chain.ts";
 import { type RecoveredLog, recoverLog, type Tear } from "./recovery.ts";
-import { recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
+import { missingSegmentOf, recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
 import { checkOwner, type SegmentFile, type Survey, surveyDirectory } from "./directory_survey.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
@@ -81,6 +81,8 @@ export interface Inspection {
   readonly lockProblem: string | undefined;
   /** Why the files may be older than what the node promised: a start asks the other nodes. */
   readonly copied: string | undefined;
+  /** The name of the last segment, if the lock file tells of it and it is not there. */
+  readonly missingSegment: string | undefined;
   /** The last entry that can be relied on, its term, and the hard state. */
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -130,13 +132,8 @@ export function inspectDirectory(
   const firstDamage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndex + 1 };
-  const copied = whyCopied(
-    fileSystem,
-    survey,
-    lockIdentityOf(fileSystem, path),
-    log,
-    lockNoteOf(fileSystem, path),
-  );
+  const note = lockNoteOf(fileSystem, path);
+  const copied = whyCopied(fileSystem, survey, lockIdentityOf(fileSystem, path), log, note);
   const segments = inspectSegments(path, survey, newest?.index ?? 0);
   const damage = allDamage(fileSystem, survey, segments, firstDamage, log);
   const isUsed = (file: { readonly use: FileUse }) => file.use !== "notNeeded";
@@ -163,6 +160,7 @@ export function inspectDirectory(
     unknown: survey.unknown,
     lockProblem: lockProblemOf(fileSystem, path),
     copied,
+    missingSegment: missingSegmentOf(survey.segments, note.lastSegment),
     lastIndex,
     lastTerm: (log.entries.at(-1) ?? log.base).term,
     hardState: log.hardState,

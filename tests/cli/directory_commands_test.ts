@@ -168,3 +168,23 @@ Deno.test("what the system refuses is told as that, and not as a bug", async () 
     assertEquals(endOfError(error).exitCode, exitCode);
   }
 });
+
+directoryTest("a directory that has lost its last segment, or all, is not found sound", async (path) => {
+  const segments = [...contentOf(path).keys()].filter((name) => name.startsWith("log-")).sort();
+  for (const lost of [segments.slice(-1), segments.slice(0, -1)]) {
+    for (const name of lost) Deno.removeSync(`${path}/${name}`);
+    const { exitCode, out } = await run("check", path);
+    assertEquals(exitCode, 5, out);
+    assertEquals(out.split("\n").slice(2), [
+      `${path}/${
+        segments.at(-1)
+      }: the last segment is missing: put it back, with any other that was taken away`,
+      "1 problem; started again, the node fetches what it lacks from the others",
+      "",
+    ]);
+    assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
+  }
+  // The lock file names no segment before the second one.
+  Deno.writeTextFileSync(`${path}/lock`, "");
+  assertMatch((await run("check", path)).out, /\nthere is no log: .* or its files were removed\n$/);
+});
