@@ -74,7 +74,8 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
   if (superfluous.length > 0) lines.push(`${counted(superfluous.length, "file")} that a start removes`);
   for (const { text } of problems) lines.push(text);
   if (problems.length > 0) {
-    const next = recall === "lost" || missingSegment !== undefined ? `; ${NEXT_AFTER_LOSS}` : "";
+    const hasLoss = recall === "lost" || missingSegment !== undefined;
+    const next = hasLoss && inspection.unknown.length === 0 ? `; ${NEXT_AFTER_LOSS}` : "";
     lines.push(`${counted(problems.length, "problem")}${next}`);
   } else lines.push(segments.length === 0 ? NO_LOG : VERDICTS[recall]);
   return lines;

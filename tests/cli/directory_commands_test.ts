@@ -188,3 +188,8 @@ directoryTest("a directory that has lost its last segment, or all, is not found 
   Deno.writeTextFileSync(`${path}/lock`, "");
   assertMatch((await run("check", path)).out, /\nthere is no log: .* or its files were removed\n$/);
 });
+
+directoryTest("check promises no repair by a start that would refuse the directory", async (path) => {
+  Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
+  assertMatch((await run("check", path)).out, /a start refuses it\n2 problems\n$/);
+});
