@@ -52,9 +52,13 @@ export function findChain(
     const previous = files.find((lower) => lower.sequence === previousSequence);
     if (previous === undefined) {
       const path = `${directory}/${segmentName(previousSequence)}`;
-      lowestBreak = { path, problem: `segment ${previousSequence} is missing` };
       segments = [];
       file = files.findLast((lower) => lower.sequence < previousSequence);
+      // The node itself removes the oldest segments when it has a snapshot. Then that is the file to look for.
+      const orSnapshot = file === undefined
+        ? `, or a snapshot of entry ${header.firstIndex - 1} or later`
+        : "";
+      lowestBreak = { path, problem: `segment ${previousSequence} is missing${orSnapshot}` };
     } else file = previous;
   }
   return { segments, break: lowestBreak };

@@ -232,6 +232,12 @@ Deno.test("a snapshot that is missing is found by the gap before the log", () =>
   assertEquals(checkDamage(disk, /\(entry 1\): segment \d+ is missing/).lastIndex, 0);
 });
 
+Deno.test("where the snapshot is missing, the damage does not only name a segment that was rightly removed", () => {
+  const { disk } = make(30, 12);
+  disk.remove(`d/${snapshotName(12)}`);
+  checkDamage(disk, /segment \d+ is missing, or a snapshot of entry \d+ or later/);
+});
+
 Deno.test("a snapshot that was received and is missing is found by the log that began anew after it", () => {
   const { disk, remembered } = make(30, 12);
   const { storage, state } = open(disk, OPTIONS);
