@@ -30,9 +30,10 @@ export function hopeless(
       "missingSegment",
     );
   }
+  const missing = missingSegment === undefined ? "" : ` (its last segment, ${missingSegment}, is missing)`;
   return new DataDirectoryError(
     dataDirectory,
-    `data directory ${dataDirectory} does not hold what node ${node} once promised, and too few of the other nodes ` +
+    `data directory ${dataDirectory} does not hold what node ${node} once promised${missing}, and too few of the other nodes ` +
       "remember enough to tell. Nothing was changed, and any directory may have the only copy of a write",
     "forgottenPromises",
   );

@@ -207,8 +207,6 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   }
   const asked = toBeAsked(state, role);
   if (asked.length === 0 && !isSurelyAlone(state, role)) return maybeTellOfStrangers(state, role);
-  // The only voter has lost all its log. It must not begin an empty cluster as if nothing had happened.
-  if (asked.length === 0 && role.lacksEnd && role.recall === "new") return maybeGiveUp(state, role, asked);
   const answered = asked.filter((node) => role.answers.has(node));
   const haveAllAnswered = answered.length >= state.rules.rejoinAnswers(asked.length + 1);
   if (role.recall === "new" && maybeBeginCluster(state, role, haveAllAnswered)) return;

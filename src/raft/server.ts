@@ -110,7 +110,9 @@ export class RaftServer {
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#state.resetElectionTimer();
-    const { recall, lacksEnd } = recovered;
+    const { lacksEnd } = recovered;
+    // A server that knows that its whole log is gone is not new. Else such servers would begin an empty cluster.
+    const recall = lacksEnd && recovered.recall === "new" ? "lost" : recovered.recall;
     if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall], lacksEnd);
     // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;

@@ -124,6 +124,19 @@ Deno.test("a damaged node in term 0 is no proof that the cluster is new", () => 
   assertEquals(node.view.role, "rejoining");
 });
 
+Deno.test("a node that knows that its whole log is gone begins no cluster, and lets no other begin one", () => {
+  for (const isNewCluster of [false, true]) {
+    const node = new Forgetful("new", { lacksEnd: true, isNewCluster });
+    const answer = () => [2, 3].forEach((from) => node.answer(from, 0, "new"));
+    assertEquals(toldOf("rejoinImpossible", node, answer).length, 1);
+    assertEquals([node.view.role, node.persisted], ["rejoining", []]);
+    const [told] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
+    assertEquals(told?.type === "RejoinResponse" && told.recall, "lost");
+    node.beginLife(2, 5, 3);
+    assertEquals(node.view.role, "follower");
+  }
+});
+
 Deno.test("an operator stands for those who are silent, if nobody has told of a past within an election timeout", () => {
   const node = new Forgetful("new", { isNewCluster: true });
   node.answer(2, 0, "new");
