@@ -68,7 +68,7 @@ export function keyOfJson(key: unknown, database: string, where: string): TypedK
     return { space: database, bytes: encodeTupleKey(key.map((part) => partOf(part, where))) };
   }
   if (typeof key === "object" && key !== null && "tuple" in key) {
-    const bytes = bytesOfJson({ hex: key.tuple }, `${where}: the key`);
+    const bytes = bytesOfHex(key.tuple, `${where}: tuple`);
     if (tupleIn(bytes) !== undefined) return { space: database, bytes };
     throw new UsageError(`${where}: the key ${key.tuple} is no tuple; give the line as export wrote it`);
   }
@@ -86,7 +86,7 @@ export function valueOfJson(pair: JsonObject, where: string): EncodedValue {
   const { value, json, u64, v8 } = pair;
   if (json !== undefined) return { value: encodeV8(json), encoding: "v8" };
   if (u64 !== undefined) return { value: u64Bytes(digitsOfJson(u64, where)), encoding: "u64" };
-  if (v8 !== undefined) return { value: bytesOfJson({ hex: v8 }, `${where}: v8`), encoding: "v8" };
+  if (v8 !== undefined) return { value: bytesOfHex(v8, `${where}: v8`), encoding: "v8" };
   return { value: bytesOfJson(value, `${where}: the value`), encoding: "bytes" };
 }
 
@@ -131,4 +131,9 @@ function bytesOfJson(data: unknown, what: string): Uint8Array {
   const hex = typeof data === "object" && data !== null && "hex" in data ? data.hex : undefined;
   if (typeof hex === "string" && HEX.test(hex)) return Uint8Array.fromHex(hex);
   throw new UsageError(`${what} is ${JSON.stringify(data)}; give text or {"hex":"00ff"}`);
+}
+
+function bytesOfHex(hex: unknown, what: string): Uint8Array {
+  if (typeof hex === "string" && HEX.test(hex)) return Uint8Array.fromHex(hex);
+  throw new UsageError(`${what} is ${JSON.stringify(hex)}; give pairs of hex digits, as export wrote them`);
 }

@@ -129,3 +129,9 @@ Deno.test("keys with different NaNs stay different keys", () => {
     "line 1: the key 77 is no tuple",
   );
 });
+
+Deno.test("bad hex digits of tuple or v8 are shown as they were given", () => {
+  const advice = 'is "zz"; give pairs of hex digits';
+  assertThrows(() => keyOfJson({ tuple: "zz" }, "shop", "line 1"), UsageError, `line 1: tuple ${advice}`);
+  assertThrows(() => valueOfJson({ v8: "zz" }, "line 1"), UsageError, `line 1: v8 ${advice}`);
+});
