@@ -18,6 +18,7 @@ import { Progress } from "./progress.ts";
 import { beforeSignalsEnd } from "./stop_signals.ts";
 import { requireCluster, storeOf } from "./store_access.ts";
 import { chunksOf } from "./text_files.ts";
+import { keyText } from "./typed_keys.ts";
 
 /** The longest line. JSON needs up to six characters for a byte that belongs to no character. */
 const MAX_LINE_LENGTH = 4 * MAX_COMMAND_BYTES;
@@ -128,7 +129,7 @@ class Batch {
   readonly #progress: Progress;
   #space = "";
   #operation;
-  #pending: ImportedPair[] = [];
+  #pending: (ImportedPair & { readonly where: string })[] = [];
   #bytes = 0;
   /** Shrinks when a node refuses a write as too long. Nodes do not tell their `limits.frame_bytes` before. */
   #maxBytes = BATCH_BYTES;
@@ -169,23 +170,27 @@ class Batch {
     } catch (error) {
       throw error instanceof RequestError ? new UsageError(`${where}: ${error.message}`) : error;
     }
-    this.#pending.push({ key, value, lifetime });
+    this.#pending.push({ key, value, lifetime, where });
     this.#bytes += bytes;
   }
 
   async flush(): Promise<void> {
     const [pairs, operation, bytes] = [this.#pending, this.#operation, this.#bytes];
-    if (pairs.length === 0) return;
+    const [first] = pairs;
+    if (first === undefined) return;
     this.#operation = storeOf(this.#context, this.#space).atomic();
     [this.#pending, this.#bytes] = [[], 0];
     try {
       await this.#commit(operation);
     } catch (error) {
-      if (!(error instanceof RequestError && error.reason === "frameTooLong") || pairs.length === 1) {
-        throw error;
+      if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
+      if (pairs.length === 1) {
+        // With its key, because a file of Deno KV has no lines.
+        const which = `${first.where}, key ${keyText(this.#space, first.key)}`;
+        throw new RequestError(`${which}: ${error.message}`, error.reason);
       }
       this.#maxBytes = bytes / 2;
-      for (const pair of pairs) await this.add(this.#space, pair, "a pair");
+      for (const pair of pairs) await this.add(this.#space, pair, pair.where);
       return await this.flush();
     }
     this.count += pairs.length;

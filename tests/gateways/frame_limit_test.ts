@@ -40,3 +40,14 @@ testOnLoopback(
     assertMatch((await importing(2, 100_000)).err, /the request has 100\d{3} B, and limits\.frame_bytes/);
   },
 );
+
+testOnLoopback("an import names the pair that is too long", async () => {
+  await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
+  await cluster.start(1);
+  const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+  const lines = [["a", "1"], ["long", "v".repeat(100_000)], ["z", "1"]]
+    .map(([key, value]) => JSON.stringify({ key, value }) + "\n");
+  const stream = () => ReadableStream.from([new TextEncoder().encode(lines.join(""))]);
+  const { err } = await runWith({ stream }, "client", "--server", server, "--timeout", "20s", "import", "-");
+  assertMatch(err, /drafty: line 2, key long: the request has 100\d{3} B, and limits\.frame_bytes/);
+});
