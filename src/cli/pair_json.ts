@@ -21,7 +21,7 @@ import { tupleIn } from "../encodings/mod.ts";
 import { readableData } from "../explanation/showable_data.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
-import { jsonOfKey, partOf, type TypedKey } from "./typed_keys.ts";
+import { jsonOfKey, jsonOfPart, partOf, type TypedKey } from "./typed_keys.ts";
 import { isPlainData, u64Bytes } from "./typed_values.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
@@ -44,8 +44,8 @@ export function pairJson(space: string, entry: Entry, isLeased = false): JsonObj
 /** A NaN has several bit patterns, and each is a key of its own. As parts of a tuple they would all become one. */
 function exactJsonOfKey(space: string, key: Uint8Array): unknown {
   const tuple = space === "" ? undefined : tupleIn(key);
-  const wouldChange = tuple !== undefined && compareBytes(encodeTupleKey(tuple), key) !== 0;
-  return wouldChange ? { tuple: key.toHex() } : jsonOfKey(space, key);
+  if (tuple === undefined) return jsonOfKey(space, key);
+  return compareBytes(encodeTupleKey(tuple), key) === 0 ? tuple.map(jsonOfPart) : { tuple: key.toHex() };
 }
 
 function storedJson(entry: Entry): JsonObject {
