@@ -65,7 +65,8 @@ function storedJson(entry: Entry): JsonObject {
  */
 export function keyOfJson(key: unknown, database: string, where: string): TypedKey {
   if (Array.isArray(key)) {
-    return { space: database, bytes: encodeTupleKey(key.map((part) => partOf(part, where))) };
+    const parts = key.map((part) => partOf(part, where));
+    return { space: database, bytes: encodedAt(where, encodeTupleKey, parts) };
   }
   if (typeof key === "object" && key !== null && "tuple" in key) {
     const bytes = bytesOfHex(key.tuple, `${where}: tuple`);
@@ -84,8 +85,10 @@ export function valueOfJson(pair: JsonObject, where: string): EncodedValue {
     );
   }
   const { value, json, u64, v8 } = pair;
-  if (json !== undefined) return { value: encodeV8(json), encoding: "v8" };
-  if (u64 !== undefined) return { value: u64Bytes(digitsOfJson(u64, where)), encoding: "u64" };
+  if (json !== undefined) return { value: encodedAt(where, encodeV8, json), encoding: "v8" };
+  if (u64 !== undefined) {
+    return { value: encodedAt(where, u64Bytes, digitsOfJson(u64, where)), encoding: "u64" };
+  }
   if (v8 !== undefined) return { value: bytesOfHex(v8, `${where}: v8`), encoding: "v8" };
   return { value: bytesOfJson(value, `${where}: the value`), encoding: "bytes" };
 }
@@ -136,4 +139,15 @@ function bytesOfJson(data: unknown, what: string): Uint8Array {
 function bytesOfHex(hex: unknown, what: string): Uint8Array {
   if (typeof hex === "string" && HEX.test(hex)) return Uint8Array.fromHex(hex);
   throw new UsageError(`${what} is ${JSON.stringify(hex)}; give pairs of hex digits, as export wrote them`);
+}
+
+/** The encoders do not know the place, and refuse what is beyond their limits with a TypeError, as Deno KV does. */
+function encodedAt<Data>(where: string, encode: (data: Data) => Uint8Array, data: Data): Uint8Array {
+  try {
+    return encode(data);
+  } catch (error) {
+    if (error instanceof UsageError) throw new UsageError(`${where}: ${error.message}`);
+    if (error instanceof TypeError) throw new UsageError(`${where}: ${error.message}; give a smaller one`);
+    throw error;
+  }
 }

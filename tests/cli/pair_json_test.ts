@@ -135,3 +135,14 @@ Deno.test("bad hex digits of tuple or v8 are shown as they were given", () => {
   assertThrows(() => keyOfJson({ tuple: "zz" }, "shop", "line 1"), UsageError, `line 1: tuple ${advice}`);
   assertThrows(() => valueOfJson({ v8: "zz" }, "line 1"), UsageError, `line 1: v8 ${advice}`);
 });
+
+Deno.test("a key or a value that cannot be encoded is refused with its line, and is no internal error", () => {
+  const deep = Array.from({ length: 1_001 }).reduce((inner) => [inner], []);
+  assertThrows(() => valueOfJson({ json: deep }, "line 3"), UsageError, "line 3: Value is nested too deeply");
+  assertThrows(() => valueOfJson({ u64: "x" }, "line 3"), UsageError, "line 3: x is no number of 64 bits");
+  assertThrows(
+    () => keyOfJson([{ bigint: "9".repeat(700) }], "shop", "line 3"),
+    UsageError,
+    "line 3: BigUint",
+  );
+});
