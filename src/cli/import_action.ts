@@ -148,6 +148,13 @@ class Batch {
     if (pair.leased === true) return this.#leaveOut("that went with a lease");
     if (Object.hasOwn(Object(pair.key), "no_tuple")) return this.#leaveOut("whose key is no tuple");
     const { space, bytes: key } = keyOfJson(pair.key, database, where);
+    // Else it would replace a plain key, which the line does not mean.
+    if (space === "" && (pair.db || Array.isArray(pair.key))) {
+      throw new UsageError(
+        `${where} has db ${JSON.stringify(pair.db ?? database)}, and would set a plain key; ` +
+          'give a name and a tuple, as in {"db":"shop","key":["colour"]}, or leave db out',
+      );
+    }
     const lifetime = lifetimeOfJson(pair, where);
     if (lifetime.expiresAt !== undefined && lifetime.ttlMs !== undefined) {
       throw new UsageError(`${where} has expires_at and ttl_ms; give one of them`);
