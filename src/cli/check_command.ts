@@ -83,7 +83,7 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
 
 const NEXT_AFTER_LOSS = "started again, the node fetches what it lacks from the others";
 
-/** The lock file names no segment before the second one. So nothing tells these two cases apart. */
+/** If the lock file was emptied or removed too, nothing tells these two cases apart. */
 const NO_LOG = "there is no log: either no node has run here yet, or its files were removed";
 
 const VERDICTS = {

@@ -150,6 +150,9 @@ export function openDirectory(
       for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one));
       // The time in the mark shows that this node itself changed the file, by cutting it.
       if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
+      // The log notes only the segments that it begins itself, and the power may have taken that note.
+      const last = log.end?.segment.sequence;
+      if (last !== undefined && last !== lock.lastSegment) lock.noteSegment(last);
     } catch (error) {
       writeAheadLog.close(); // the disk has failed, so this writes nothing
       throw error;

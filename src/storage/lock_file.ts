@@ -10,7 +10,7 @@
  * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
  * file that was changed after its last batch would be taken for one that was put back.
  *
- * `lastSegment` is the sequence of the newest segment, from the second on. The log cannot witness that itself: without
+ * `lastSegment` is the sequence of the newest segment. The log cannot witness that itself: without
  * its last segment it looks like the whole log of an earlier day.
  *
  * If there is nothing to tell, the file is empty. A text is written over the one before, so after a crash the end of a

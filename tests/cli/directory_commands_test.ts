@@ -184,7 +184,6 @@ directoryTest("a directory that has lost its last segment, or all, is not found 
     ]);
     assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
   }
-  // The lock file names no segment before the second one.
   Deno.writeTextFileSync(`${path}/lock`, "");
   assertMatch((await run("check", path)).out, /\nthere is no log: .* or its files were removed\n$/);
 });

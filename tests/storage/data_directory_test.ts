@@ -8,6 +8,7 @@ import { DataDirectory, type OpenOptions } from "../../src/storage/data_director
 import { DataDirectoryError, IdentityError, StorageError, StorageIoError } from "../../src/storage/errors.ts";
 import { FORMAT_VERSION } from "../../src/storage/file_header.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
+import { decodeLockText } from "../../src/storage/lock_file.ts";
 import { encodeSegmentHeader, segmentName } from "../../src/storage/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
 import {
@@ -68,7 +69,7 @@ Deno.test("DataDirectory.open() makes a directory, and opens it again with what 
   first.append(persist({ currentTerm: 4, votedFor: 2, life: 3 }, entry(1, 4, 10)));
   first.close();
   assertEquals(disk.list("d"), ["lock", FIRST_SEGMENT]);
-  assertEquals(disk.read("d/lock").length, 0, "the lock file is empty after a clean stop");
+  assertEquals(decodeLockText(disk.read("d/lock")), { pid: 0, notedMs: 0, lastSegment: 1 });
   const { storage: second } = open(disk, { drawId: () => new Uint8Array(16).fill(9) });
   assertEquals(second.recovered, {
     hardState: { currentTerm: 4, votedFor: 2, life: 3 },

@@ -46,3 +46,22 @@ Deno.test("a copy that lacks its last segment says that, and not only that it is
   }
   assertEquals(inspectDirectory(disk, "copy").copied, `its last segment, ${segmentName(3)}, is missing`);
 });
+
+Deno.test("a log that had only one segment is missed too, also if the lock file did not name it at first", () => {
+  for (const wasNamed of [true, false]) {
+    const disk = makeDisk();
+    const { storage } = open(disk, {}, "d");
+    appendAndSync(storage, persist(VOTED, entry(1, 1, 10)));
+    storage.close();
+    if (!wasNamed) {
+      const lock = disk.openAppend("d/lock", { create: false });
+      lock.truncate(0);
+      lock.close();
+      open(disk, {}, "d").storage.close();
+    }
+    disk.remove(`d/${segmentName(1)}`);
+    const next = open(disk, {}, "d").storage;
+    assertEquals([next.recovered.lacksEnd, next.report.missingSegment], [true, segmentName(1)]);
+    next.close();
+  }
+});
