@@ -30,7 +30,9 @@ export function hopeless(
       "missingSegment",
     );
   }
-  const missing = missingSegment === undefined ? "" : ` (its last segment, ${missingSegment}, is missing)`;
+  const missing = missingSegment === undefined
+    ? ""
+    : ` (its last segment, ${missingSegment}, is missing: put it back)`;
   return new DataDirectoryError(
     dataDirectory,
     `data directory ${dataDirectory} does not hold what node ${node} once promised${missing}, and too few of the other nodes ` +

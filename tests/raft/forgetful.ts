@@ -17,8 +17,8 @@ import {
   type Recall,
   type RejoinResponse,
 } from "../../src/raft/mod.ts";
-import { HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
-import { rejoinResponse } from "./messages.ts";
+import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
+import { logOf, rejoinResponse } from "./messages.ts";
 
 export interface ForgetfulOptions {
   readonly voters?: readonly number[];
@@ -29,6 +29,13 @@ export interface ForgetfulOptions {
   readonly isNewCluster?: boolean;
   readonly lacksEnd?: boolean;
 }
+
+/** Its log has entries 1 and 2, the first of them committed, and it was in term 2. */
+export const MOVED: ForgetfulOptions = {
+  entries: logOf(1, 2),
+  commitIndex: 1,
+  hardState: { currentTerm: 2, votedFor: 3 },
+};
 
 /** Node 1 of `voters`, started with what its disk remembers. */
 export class Forgetful {
@@ -120,4 +127,22 @@ export function withLife(configuration: Configuration, life: number): Configurat
     ...configuration,
     members: configuration.members.map((one) => one.id === 1 ? { ...one, life } : one),
   };
+}
+
+/** What it tells of one kind while these answers come, again and again, for several election timeouts. */
+export function toldOf<Kind extends RaftEvent["kind"]>(
+  kind: Kind,
+  node: Forgetful,
+  answer: () => void,
+): unknown[] {
+  const told: unknown[] = [];
+  for (let passedMs = 0; passedMs < 3 * ELECTION_MAX_MS; passedMs += HEARTBEAT_MS) {
+    node.wait(HEARTBEAT_MS);
+    told.push(...node.events.filter((event) => event.kind === kind));
+    if (node.view.role !== "rejoining") return told;
+    node.events = [];
+    answer();
+    told.push(...node.events.filter((event) => event.kind === kind));
+  }
+  return told;
 }

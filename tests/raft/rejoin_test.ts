@@ -1,7 +1,7 @@
 /** A server that may have forgotten something (src/raft/rejoin.ts). */
 import { assertEquals } from "@std/assert";
-import type { Entry, PeerMessage, RaftEvent } from "../../src/raft/mod.ts";
-import { Forgetful, type ForgetfulOptions, withLife } from "./forgetful.ts";
+import type { Entry, PeerMessage } from "../../src/raft/mod.ts";
+import { Forgetful, MOVED, toldOf, withLife } from "./forgetful.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";
 import {
   appendRequest,
@@ -15,20 +15,6 @@ import {
 } from "./messages.ts";
 
 const VOTERS = [1, 2, 3];
-
-/** What it tells of one kind while these answers come, again and again, for several election timeouts. */
-function toldOf<Kind extends RaftEvent["kind"]>(kind: Kind, node: Forgetful, answer: () => void): unknown[] {
-  const told: unknown[] = [];
-  for (let passedMs = 0; passedMs < 3 * ELECTION_MAX_MS; passedMs += HEARTBEAT_MS) {
-    node.wait(HEARTBEAT_MS);
-    told.push(...node.events.filter((event) => event.kind === kind));
-    if (node.view.role !== "rejoining") return told;
-    node.events = [];
-    answer();
-    told.push(...node.events.filter((event) => event.kind === kind));
-  }
-  return told;
-}
 
 Deno.test("each question repeats the last answer of the node that it goes to, so a leader sees that it is new", () => {
   const node = new Forgetful("lost");
@@ -122,19 +108,6 @@ Deno.test("a damaged node in term 0 is no proof that the cluster is new", () => 
   node.answer(2, 0, "new");
   node.answer(3, 0, "lost");
   assertEquals(node.view.role, "rejoining");
-});
-
-Deno.test("a node that knows that its whole log is gone begins no cluster, and lets no other begin one", () => {
-  for (const isNewCluster of [false, true]) {
-    const node = new Forgetful("new", { lacksEnd: true, isNewCluster });
-    const answer = () => [2, 3].forEach((from) => node.answer(from, 0, "new"));
-    assertEquals(toldOf("rejoinImpossible", node, answer).length, 1);
-    assertEquals([node.view.role, node.persisted], ["rejoining", []]);
-    const [told] = node.receive(2, rejoinRequest({ term: 0, round: 5 }));
-    assertEquals(told?.type === "RejoinResponse" && told.recall, "lost");
-    node.beginLife(2, 5, 3);
-    assertEquals(node.view.role, "follower");
-  }
 });
 
 Deno.test("an operator stands for those who are silent, if nobody has told of a past within an election timeout", () => {
@@ -267,13 +240,6 @@ Deno.test("a node alone does not tell of a node that has just spoken, and may st
 
 // ---------------------------------------------------------------------------------- a moved cluster
 
-/** Its log has entries 1 and 2, the first of them committed, and it was in term 2. */
-const MOVED: ForgetfulOptions = {
-  entries: logOf(1, 2),
-  commitIndex: 1,
-  hardState: { currentTerm: 2, votedFor: 3 },
-};
-
 Deno.test("a cluster whose directories were all copied goes on, in a term in which nothing can have been promised", () => {
   const node = new Forgetful("copied", MOVED);
   node.wait(ELECTION_MAX_MS);
@@ -289,20 +255,6 @@ Deno.test("a node alone whose directory was copied goes on: there is nobody to w
   node.wait(ELECTION_MAX_MS);
   node.wait(HEARTBEAT_MS);
   assertEquals([node.view.role, node.view.lastLogIndex], ["leader", 3]);
-});
-
-Deno.test("a node alone that lacks the end of its log gives up, unless it hears that the cluster has grown", () => {
-  const options = { ...MOVED, voters: [1], lacksEnd: true };
-  const alone = new Forgetful("copied", options);
-  assertEquals(toldOf("rejoinImpossible", alone, () => {}).length, 1);
-  assertEquals([alone.view.role, alone.persisted], ["rejoining", []]);
-
-  const grown = new Forgetful("copied", options);
-  const configurations = [{ ...membersOf([1, 2]), index: 3, term: 2 }];
-  const answer = () => grown.answer(2, 2, "whole", { configurations, lastLogIndex: 3, lastLogTerm: 2 });
-  answer();
-  assertEquals(toldOf("rejoinImpossible", grown, answer), []);
-  assertEquals(grown.view.role, "follower");
 });
 
 Deno.test("one that has less than others leaves it to them to lead, and votes for nobody who has less either", () => {
