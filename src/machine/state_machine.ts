@@ -74,7 +74,8 @@ export interface StateMachine {
 
   /**
    * These commands come next, in this order. A machine may look at what they will need, for all of them at once: the
-   * processor then waits for its memory once, and not for each. This changes nothing.
+   * processor then waits for its memory once, and not for each. This changes nothing. It is only a hint: a retry among
+   * them is not applied, and a command may come without it.
    */
   prepare?(commands: readonly Uint8Array[]): void;
 

@@ -11,6 +11,7 @@ import {
   MAX_RESULT_BYTES,
 } from "../../packraft/mod.ts";
 import { digestOf, shownKind, type Subscription } from "../machine/mod.ts";
+import { localTrace } from "./local_rules.ts";
 import type { MachineHost } from "./machine_host.ts";
 import { changesCommand, ignoresOffset, keepsCommand, sharedAnswer } from "./memory_rules.ts";
 import { movingAnswers, movingCapture, overlappingReaders, queryAcrossRestore } from "./moment_rules.ts";
@@ -64,6 +65,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
     rule: "subscribe() tells all that happens, once, in Uint8Arrays, and says when there is something",
     problemOf: badSubscription,
   },
+  { rule: "results and states do not depend on what one node alone is asked", problemOf: localTrace },
 ];
 
 // ------------------------------------------------------------------------------------------- the rules

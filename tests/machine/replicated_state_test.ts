@@ -142,6 +142,16 @@ Deno.test("a machine hears of the commands that come next, a few at a time, and 
   assertEquals(state.machine.last, "99");
 });
 
+Deno.test("a retry is prepared like any command, and then not applied", () => {
+  const state = stateAfter("before");
+  const told: string[] = [];
+  Object.assign(state.machine, {
+    prepare: (commands: readonly Uint8Array[]) => told.push(...commands.map((one) => decoder.decode(one))),
+  });
+  state.apply(batchOf([entryOf(2, "before", 1).data, entryOf(3, "new").data], 2));
+  assertEquals([told, state.machine.runs], [["before", "new"], 2]);
+});
+
 function batchOf(commands: readonly Uint8Array[], index: number): Entry {
   const batch = new BatchWriter();
   for (const data of commands) {

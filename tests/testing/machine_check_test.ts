@@ -680,6 +680,59 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       }
     },
   ],
+  [
+    /do not depend on what one node alone is asked.*with subscribers/,
+    "says in a result how many were told",
+    class extends Texts {
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return encoder.encode(`told ${this.subscribers.size}`);
+      }
+    },
+  ],
+  [
+    /do not depend on what one node alone is asked.*with queries/,
+    "says in a result whether anybody has read",
+    class extends Texts {
+      #isRead = false;
+      override query(question: Uint8Array): Generator<Uint8Array> {
+        this.#isRead = true;
+        return super.query(question);
+      }
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return encoder.encode(`${this.#isRead}`);
+      }
+    },
+  ],
+  [
+    /do not depend on what one node alone is asked.*with captures/,
+    "says in a result whether it was ever saved",
+    class extends Texts {
+      #isSaved = false;
+      override capture(): Generator<Uint8Array> {
+        this.#isSaved = true;
+        return super.capture();
+      }
+      override apply(command: Uint8Array): Uint8Array {
+        super.apply(command);
+        return encoder.encode(`${this.#isSaved}`);
+      }
+    },
+  ],
+  [
+    /do not depend on what one node alone is asked.*with prepare\(\)/,
+    "takes it for granted that all prepared commands come",
+    class extends Texts {
+      #prepared: Uint8Array[] = [];
+      prepare(commands: readonly Uint8Array[]): void {
+        this.#prepared = commands.map((command) => command.slice());
+      }
+      override apply(command: Uint8Array): Uint8Array {
+        return super.apply(this.#prepared.shift() ?? command);
+      }
+    },
+  ],
   ...[NaN, -1, 0.5, undefined].map((level) =>
     [
       /levelOf\(\) gives a whole number.*it gave/,
