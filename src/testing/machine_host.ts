@@ -39,7 +39,7 @@ const BEGINNING: EntryPlace = { index: 0, ...NO_TIME };
 
 export class MachineHost {
   /** For what takes no arguments. */
-  readonly machine: Pick<StateMachine, "name" | "digest" | "sizeBytes" | "capture">;
+  readonly machine: Pick<StateMachine, "name" | "digest" | "sizeBytes" | "due" | "capture">;
   readonly #machine: StateMachine;
   readonly #lend: Lend;
   #appliedCount = 0;
@@ -53,13 +53,18 @@ export class MachineHost {
 
   /** Applies a command as the next entry, and returns the result. Time passes before the first of a batch. */
   apply(command: Uint8Array): Uint8Array {
+    this.wait();
+    return this.#applyHere(command);
+  }
+
+  /** The next entry has no command: a leader has only logged the time. */
+  wait(): void {
     const { elapsedMs } = this.#place;
     this.#goTo(this.#appliedCount + 1);
     const due = this.#place.elapsedMs === elapsedMs ? undefined : dueOf(this.#machine);
     if (due !== undefined && (due.timeMs <= this.#place.timeMs || due.elapsedMs <= this.#place.elapsedMs)) {
       this.#machine.passTime?.({ ...this.#place });
     }
-    return this.#applyHere(command);
   }
 
   /** No time passes since the last command, so only this one can change the state. */

@@ -66,6 +66,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
     problemOf: badSubscription,
   },
   { rule: "results and states do not depend on what one node alone is asked", problemOf: localTrace },
+  { rule: "restore() brings back what is due", problemOf: lostTimer },
 ];
 
 // ------------------------------------------------------------------------------------------- the rules
@@ -180,6 +181,28 @@ function badRestore(trial: Trial): string | undefined {
   const [own, copied] = [host, copy].map((one) => one.applyAll(commands.slice(half)).map(digestOf));
   if (own?.join() !== copied?.join()) return "after restore() the same commands had different results";
   return differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore() and the same commands");
+}
+
+/** No command follows, because one might set the timer again. */
+function lostTimer({ make, commands }: Trial): string | undefined {
+  // Also right after the first timer is set: later pauses are so long that a short one is seldom running.
+  const scout = make();
+  const firstDue = 1 + commands.findIndex((command) => {
+    scout.apply(command);
+    const { timeMs = Infinity, elapsedMs = Infinity } = scout.machine.due ?? {};
+    return Math.min(timeMs, elapsedMs) < Infinity;
+  });
+  if (firstDue === 0) return undefined;
+  for (const appliedCount of [firstDue, commands.length >>> 1]) {
+    const [host, copy] = [make(), make()];
+    host.applyAll(commands.slice(0, appliedCount));
+    copy.restore(host.machine.capture(), appliedCount);
+    for (let count = appliedCount; count < commands.length; count++) {
+      for (const one of [host, copy]) one.wait();
+      if (host.machine.digest >>> 0 === copy.machine.digest >>> 0) continue;
+      return "when only time passed after restore(), its digest was different; set due from the pages";
+    }
+  }
 }
 
 function badBeginning(trial: Trial): string | undefined {

@@ -733,6 +733,24 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       }
     },
   ],
+  [
+    /restore\(\) brings back what is due/,
+    "sets its timer only at a command",
+    class extends Texts {
+      due: { timeMs: number; elapsedMs: number } | undefined;
+      override apply(command: Uint8Array): Uint8Array {
+        this.due = { timeMs: Infinity, elapsedMs: 0 };
+        return super.apply(command);
+      }
+      passTime({ elapsedMs }: { elapsedMs: number }): void {
+        if (elapsedMs > 1_000_000) this.texts = this.texts.slice(1);
+      }
+      override restore(pages: Iterable<Uint8Array>): void {
+        this.due = undefined;
+        super.restore(pages);
+      }
+    },
+  ],
   ...[NaN, -1, 0.5, undefined].map((level) =>
     [
       /levelOf\(\) gives a whole number.*it gave/,
