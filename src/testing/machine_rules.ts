@@ -67,6 +67,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
   },
   { rule: "results and states do not depend on what one node alone is asked", problemOf: localTrace },
   { rule: "restore() brings back what is due", problemOf: lostTimer },
+  { rule: "subscribers do not disturb each other", problemOf: disturbedSubscriber },
 ];
 
 // ------------------------------------------------------------------------------------------- the rules
@@ -346,6 +347,32 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
     late.subscription.end();
     late.host.applyAll(commands);
     if (late.isCalled) return "changed() was called after end()";
+  }
+}
+
+function disturbedSubscriber({ make, commands, watched }: Trial): string | undefined {
+  for (const question of watched) {
+    const [quiet, busy] = [make(), make()];
+    const readers = [quiet, busy, busy].map((host) => {
+      const reader = { isCalled: true, told: [] as Uint8Array[] };
+      return Object.assign(reader, { subscription: host.subscribe(question, () => reader.isCalled = true) });
+    });
+    if (readers[0]?.subscription === undefined) return undefined;
+    busy.subscribe(question, () => {})?.end();
+    // As on a node, each looks once at the beginning, and then when it is called.
+    const look = () => {
+      for (const reader of readers.filter(({ isCalled }) => isCalled)) {
+        reader.isCalled = false;
+        if (reader.subscription !== undefined) reader.told.push(...newsOf(reader.subscription, copyOf));
+      }
+    };
+    look();
+    for (const command of commands) {
+      for (const host of [quiet, busy]) host.apply(command);
+      look();
+    }
+    if (new Set(readers.map(({ told }) => digestOfAll(told))).size === 1) continue;
+    return `of three subscribers to ${shown(question)} one left, and another got other news than one alone`;
   }
 }
 

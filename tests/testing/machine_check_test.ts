@@ -751,6 +751,36 @@ const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () =>
       }
     },
   ],
+  [
+    /do not disturb each other.*got other news than one alone/,
+    "has room for one subscriber",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        this.subscribers.clear();
+        return super.subscribe(question, changed);
+      }
+    },
+  ],
+  [
+    /do not disturb each other.*got other news than one alone/,
+    "ends all subscriptions with one",
+    class extends Texts {
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        return { ...super.subscribe(question, changed), end: () => this.subscribers.clear() };
+      }
+    },
+  ],
+  [
+    /do not disturb each other.*got other news than one alone/,
+    "wakes only its last subscriber",
+    class extends Texts {
+      #changed = () => {};
+      override subscribe(question: Uint8Array, changed: () => void): Subscription {
+        this.#changed = changed;
+        return super.subscribe(question, () => this.#changed());
+      }
+    },
+  ],
   ...[NaN, -1, 0.5, undefined].map((level) =>
     [
       /levelOf\(\) gives a whole number.*it gave/,
