@@ -6,7 +6,14 @@
  */
 import type { Configuration } from "../../packraft/mod.ts";
 import { ClientError, nameOf, NotNowError, OtherClusterError, UnauthenticatedError } from "../client/mod.ts";
-import { hasPast, type Log, type NodeOptions, TroubleLog } from "../node/mod.ts";
+import {
+  hasPast,
+  type Log,
+  type NodeOptions,
+  requireOwnMembers,
+  TroubleLog,
+  uidOfDirectory,
+} from "../node/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
 const ATTEMPT = { timeoutMs: 2_000 };
@@ -38,6 +45,7 @@ export interface JoiningClient {
  *
  * @throws {ClientError} for another cluster, for a token that is not known if the node has no data, and when the
  * client is closed
+ * @throws {IdentityError} if the node is no member, and has data of another cluster
  */
 export async function membersToJoin(
   client: JoiningClient,
@@ -45,7 +53,9 @@ export async function membersToJoin(
   tell: Log,
 ): Promise<Configuration | undefined> {
   const { node, dataDirectory } = options;
-  const knowsMembers = hasPast(new DenoFileSystem(), dataDirectory);
+  const files = new DenoFileSystem();
+  const knowsMembers = hasPast(files, dataDirectory);
+  let ownUid: string | undefined;
   const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
   const ask = <Answer>(question: () => Promise<Answer>) =>
     requireOwnCluster(client, options).then(question).catch((error) => passingProblemOf(error, knowsMembers));
@@ -53,6 +63,9 @@ export async function membersToJoin(
     const members = await ask(() => client.members(ATTEMPT));
     if (typeof members !== "string") {
       if (hasMember(members, node)) return members;
+      // The start checks this too. But nobody should be advised to register a node in the wrong cluster.
+      ownUid ??= knowsMembers ? uidOfDirectory(files, dataDirectory) : "";
+      requireOwnMembers({ ...options, members }, ownUid);
       trouble.say("not a member", sentenceOfWaiting(members, options));
     } else if (knowsMembers) {
       tell(`goes on with what its data directory says: ${members}`);

@@ -5,7 +5,7 @@
  */
 export { isAnyAddress } from "../addresses/mod.ts";
 export { type MemoryShares, memorySharesOf } from "./memory_shares.ts";
-export { hasPast } from "./node_beginning.ts";
+export { hasPast, requireOwnMembers, uidOfDirectory } from "./node_beginning.ts";
 export { InternalError, type NodeErrorCode, RemovedError, UnknownNodeError } from "./errors.ts";
 export type { TlsConfig } from "../config/mod.ts";
 export type {

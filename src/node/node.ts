@@ -26,7 +26,7 @@ import { ConsoleDoor } from "./console_door.ts";
 import { TroubleLog } from "./trouble_log.ts";
 import { LuidSource } from "./luids.ts";
 import { memorySharesOf } from "./memory_shares.ts";
-import { openDirectory, storeOf } from "./node_beginning.ts";
+import { openDirectory, requireOwnMembers, storeOf } from "./node_beginning.ts";
 import { insideOf } from "./node_inside.ts";
 import {
   hopeless,
@@ -128,6 +128,7 @@ export class Node {
     const open = () => openDirectory(options, platform, store);
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
+      requireOwnMembers(options, this.#directory.report.clusterUid);
       for (const text of recoverySentences(this.#directory)) this.#log(`${this.#loop.turn} ${text}`);
       if (store.hasOtherDigest) this.#log(`${this.#loop.turn} ${OTHER_DIGEST}`, { level: "warn" });
       this.#replica = this.#makeReplica(store);

@@ -14,9 +14,11 @@ import { Store } from "../kv/mod.ts";
 import { ReplicatedState, Sessions } from "../machine/mod.ts";
 import { isReplacing } from "../replica/sole_survivor.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
-import { surveyDirectory } from "../storage/directory_survey.ts";
+import { committedUidOf, surveyDirectory } from "../storage/directory_survey.ts";
 import { DataDirectoryError } from "../storage/errors.ts";
 import type { FileSystem } from "../storage/file_system.ts";
+import { inspectDirectory } from "../storage/inspect.ts";
+import { joinsAnother } from "./node_end.ts";
 import type { NodeOptions } from "./node_options.ts";
 import type { Platform } from "./platform.ts";
 
@@ -43,6 +45,21 @@ export function hasPast(files: FileSystem, dataDirectory: string): boolean {
   if (files.kindOf(dataDirectory) !== "directory") return false;
   const { segments, snapshots } = surveyDirectory(files, dataDirectory);
   return segments.length + snapshots.length > 0;
+}
+
+/** The uid that `requireOwnMembers` needs, for a directory with a past that is not open. This reads all its files. */
+export function uidOfDirectory(files: FileSystem, dataDirectory: string): string {
+  const { entries, commitIndex } = inspectDirectory(files, dataDirectory);
+  return committedUidOf(surveyDirectory(files, dataDirectory), entries, commitIndex);
+}
+
+/**
+ * Throws if the members that a node was told are not those of the cluster of its directory. The node would take their
+ * uid. Then nobody could tell its log from theirs: either could overwrite the other.
+ */
+export function requireOwnMembers(options: NodeOptions, ownUid: string): void {
+  const theirs = options.members?.clusterUid ?? "";
+  if (ownUid !== "" && theirs !== "" && theirs !== ownUid) throw joinsAnother(options, ownUid, theirs);
 }
 
 /** The replicated state machine before the log has changed it. */

@@ -67,6 +67,20 @@ export function inAnotherCluster(
   );
 }
 
+/** The error of a node that has data of one cluster, and is to join another. */
+export function joinsAnother(
+  { config, dataDirectory }: NodeOptions,
+  ownUid: string,
+  theirUid: string,
+): Error {
+  const own = nameOfCluster({ clusterId: config.clusterId, clusterUid: ownUid });
+  return new IdentityError(
+    `data directory ${dataDirectory} belongs to ${own}, and the node to join to the cluster with uid ${theirUid}; ` +
+      "join a node of its own cluster, or keep it, as what it holds may be nowhere else, and use another data directory",
+    "foreignCluster",
+  );
+}
+
 /** The error of a node whose members run another state machine. */
 export function withAnotherMachine(
   { node, dataDirectory }: NodeOptions,

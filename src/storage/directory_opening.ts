@@ -16,7 +16,13 @@ import { isNewer } from "../raft/configurations.ts";
 import { lastIndexAfter } from "../raft/entry_span.ts";
 import type { LogPosition, Recall, Recovered } from "../raft/types.ts";
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./recovery.ts";
-import { checkOwner, type SnapshotFile, type Survey, surveyDirectory } from "./directory_survey.ts";
+import {
+  checkOwner,
+  committedUidOf,
+  type SnapshotFile,
+  type Survey,
+  surveyDirectory,
+} from "./directory_survey.ts";
 import { type DiskGuard } from "./disk_guard.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
@@ -45,6 +51,8 @@ export interface RecoveryReport {
   readonly path: string;
   /** Whether the directory was made just now. */
   readonly created: boolean;
+  /** The uid of its cluster, as far as that is known to be committed; else "". */
+  readonly clusterUid: string;
   /** How many segments the log consists of. */
   readonly segments: number;
   readonly logBytes: number;
@@ -171,6 +179,7 @@ export function openDirectory(
     report: {
       path,
       created,
+      clusterUid: committedUidOf(survey, log.entries, commitIndex),
       segments: writeAheadLog.segmentCount,
       logBytes: writeAheadLog.sizeBytes,
       cutBytes: damage === undefined ? log.tear?.bytes ?? 0 : 0,

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { KEY_VALUE_NAME } from "../../packraft/mod.ts";
+import { decodeMembership, KEY_VALUE_NAME } from "../../packraft/mod.ts";
+import type { Entry } from "../raft/types.ts";
 import { DataDirectoryError, IdentityError } from "./errors.ts";
 import { type DecodedHeader, FILE_HEADER_BYTES, type FileOwner, FORMAT_VERSION } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
@@ -124,6 +125,21 @@ export function checkOwner(
       );
     }
   }
+}
+
+/**
+ * The uid of the cluster that a directory surely belongs to, else "". An entry counts only if it is committed: a later
+ * leader may replace it, and draw another uid. A header gets the uid only after that.
+ */
+export function committedUidOf(
+  { segments, snapshots }: Pick<Survey, "segments" | "snapshots">,
+  entries: readonly Entry[],
+  commitIndex: number,
+): string {
+  const entry = entries.findLast(({ kind, index }) => kind === "configuration" && index <= commitIndex);
+  if (entry !== undefined) return decodeMembership(entry.data).clusterUid;
+  const files = [...segments, ...snapshots];
+  return files.findLast(({ header }) => header?.owner.clusterUid)?.header?.owner.clusterUid ?? "";
 }
 
 function readHeader<Header>(

@@ -1,6 +1,7 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
+import { encodeMembership } from "../../packraft/mod.ts";
 import {
   ClientClosedError,
   DraftyClient,
@@ -12,6 +13,8 @@ import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { committedUidOf } from "../../src/storage/directory_survey.ts";
+import { IdentityError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
@@ -152,6 +155,55 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
     OtherClusterError,
     `with the uid ${clusterUid}, and this one to id_pin ${idPin} (shop.toml)`,
   );
+});
+
+for (const isRegistered of [true, false]) {
+  const where = isRegistered ? "has a member with its id" : "would have to register it";
+  testOnLoopback(
+    `a node with data does not join another cluster of the same name that ${where}`,
+    async () => {
+      await using own = new Fixture();
+      await using other = new Fixture();
+      await Promise.all([own.startFirst(), other.startFirst()]);
+      await own.client.submit("5");
+      await own.client.register(2, own.newAddress);
+      const second = await own.start("new", { join: own.client, machine: new Counter() });
+      await own.untilNewVotes();
+      await second.stop();
+      await other.client.submit("1");
+      if (isRegistered) await other.client.register(2, other.newAddress);
+      const [ours, theirs] = await Promise.all([own.client.status(), other.client.status()]);
+
+      // The advice to register it is wrong already. The test must not wait with it.
+      const log = (line: string) => void (line.includes("is not a member yet") && other.client.close());
+      const error = await assertRejects(
+        () => own.start("new", { join: other.client, machine: new Counter(), log }),
+        IdentityError,
+        `(uid ${ours.clusterUid}), and the node to join to the cluster with uid ${theirs.clusterUid}`,
+      );
+      assertEquals(error.code, "foreignCluster");
+
+      await own.start("new", { join: own.client, machine: new Counter() });
+      assertEquals(decoder.decode((await own.client.submit("2")).result), "7");
+    },
+  );
+}
+
+Deno.test("a uid that was never committed does not keep a node from its cluster", () => {
+  const member = {
+    id: 1,
+    role: "voter",
+    life: 0,
+    admission: 0,
+    host: HOST,
+    peerPort: 1,
+    clientPort: 2,
+  } as const;
+  const data = encodeMembership({ clusterUid: "ab".repeat(16), hasAddresses: false, members: [member] });
+  const entries = [{ index: 2, term: 1, kind: "configuration", data }] as const;
+  const noFiles = { segments: [], snapshots: [] };
+  assertEquals(committedUidOf(noFiles, entries, 1), "");
+  assertEquals(committedUidOf(noFiles, entries, 2), "ab".repeat(16));
 });
 
 testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
