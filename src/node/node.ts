@@ -29,6 +29,7 @@ import { memorySharesOf } from "./memory_shares.ts";
 import { openDirectory, requireOwnMembers, storeOf } from "./node_beginning.ts";
 import { insideOf } from "./node_inside.ts";
 import {
+  amongOthersThanPinned,
   hopeless,
   inAnotherCluster,
   pinnedToAnother,
@@ -160,6 +161,7 @@ export class Node {
     };
     this.#peerListener = new PeerListener({
       ...shared,
+      cluster: () => this.#meantCluster,
       node: options.node,
       machine: store.machineName,
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
@@ -236,12 +238,14 @@ export class Node {
     const nowMs = this.#platform.now();
     if (this.#strangers.heardStranger(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
       return this.#ending.fail(
-        isSameCluster(envelope, this.#cluster)
+        isSameCluster(envelope, this.#meantCluster)
           ? withAnotherMachine(this.#options, {
             own: this.#replica.store.machineName,
             theirs: machineOf(envelope),
             hasEntries: lastLogIndex > 0,
           })
+          : isSameCluster(envelope, this.#cluster)
+          ? amongOthersThanPinned(this.#options, envelope)
           : inAnotherCluster(this.#options, this.#cluster, envelope),
       );
     }
@@ -303,6 +307,15 @@ export class Node {
 
   get #cluster(): Cluster {
     return { clusterId: this.#options.config.clusterId, clusterUid: this.#replica.clusterUid };
+  }
+
+  /**
+   * Whose nodes this one listens to. Without the pin, an empty disk would begin a life in any cluster that speaks first.
+   * The node does not show the pin as its uid: others would take that for a past, and a wrong pin could end them.
+   */
+  get #meantCluster(): Cluster {
+    const { clusterId, idPin = "" } = this.#options.config;
+    return { clusterId, clusterUid: this.#replica.clusterUid || idPin };
   }
 
   #tell(event: ReplicaEvent): void {

@@ -67,6 +67,15 @@ export function inAnotherCluster(
   );
 }
 
+/** The same, for a node that knows its cluster only by the pin. */
+export function amongOthersThanPinned({ config }: NodeOptions, theirs: Cluster): Error {
+  return new IdentityError(
+    `id_pin of ${config.source} is ${config.idPin}, and its nodes belong to ${nameOfCluster(theirs)}; ` +
+      "correct their addresses, or id_pin",
+    "foreignCluster",
+  );
+}
+
 /** The error of a node that has data of one cluster, and is to join another. */
 export function joinsAnother(
   { config, dataDirectory }: NodeOptions,

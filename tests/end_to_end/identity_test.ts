@@ -7,6 +7,8 @@
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { OtherClusterError } from "../../src/client/mod.ts";
 import type { NodeAddress } from "../../src/config/mod.ts";
+import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
+import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { NodeProcess, type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
@@ -213,5 +215,29 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       assertEquals(code, 7, output);
       assertMatch(output, /id_pin of .* is /);
     });
+  });
+});
+
+testOnProcesses("a node with id_pin and an empty disk takes nothing of another cluster", async () => {
+  await withCluster({}, async (cluster) => {
+    using client = cluster.client();
+    const acknowledged: Acknowledged[] = [];
+    await putNoted(client, acknowledged, "key", "ours");
+    await cluster.node(3).terminate();
+    const idPin = "ab".repeat(16);
+    const config = cluster.writeConfig("pinned.toml", cluster.config.nodes);
+    Deno.writeTextFileSync(
+      config,
+      Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nid_pin = "${idPin}"`),
+    );
+    const before = await client.members();
+    const data = `${cluster.directory}/pinned`;
+    const { code, output } = await runDrafty(["--node", "3", "--config", config, "--data", data]);
+    assertEquals(code, 7, output);
+    assertEquals((await client.members()).members, before.members, "it has ended the life of our node 3");
+    assertEquals(inspectDirectory(new DenoFileSystem(), `${data}/3`).lastIndex, 0);
+    assertMatch(output, new RegExp(`id_pin of .* is ${idPin}, and its nodes belong to cluster`));
+    await cluster.node(3).start();
+    await assertAllAgree(cluster, acknowledged);
   });
 });
