@@ -72,12 +72,19 @@ export async function clusterStatuses(targets: readonly Target[], asking: Asking
   const configuration = newestConfiguration(reports);
   const here = await Promise.all(reports.map(async (report) => {
     const address = answeredAt.get(report.node);
-    return statusFrom(report, address && await hostReportOf(address, asking), configuration);
+    const own = newestConfiguration(reports.filter((other) => !areStrangers(report, other)));
+    return statusFrom(report, address && await hostReportOf(address, asking), own);
   }));
   const away = unreachable.map(({ node }) => (
     { node: node ?? null, ...UNREACHABLE, member: membership(configuration, node) }
   )).filter(({ member }) => configuration === undefined || member !== null);
   return [...here, ...away].sort((a, b) => (a.node ?? 0) - (b.node ?? 0));
+}
+
+/** Only a committed uid counts: when a cluster begins, each leader draws one. */
+function areStrangers(a: NodeReport, b: NodeReport): boolean {
+  const uids = [a, b].map((one) => one.isConfigurationCommitted ? one.configuration.clusterUid : "");
+  return !uids.includes("") && uids[0] !== uids[1];
 }
 
 /** Undefined if the node does not answer in time. */

@@ -4,6 +4,7 @@ import { endOfError, sentenceOf } from "../../src/cli/errors.ts";
 import { status } from "../../src/cli/status_command.ts";
 import { nameOf } from "../../src/client/mod.ts";
 import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
+import { clusterStatuses } from "../../src/explanation/node_status.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { SocketTime } from "../client/fake_time.ts";
@@ -333,6 +334,41 @@ Deno.test({
       assertEquals(patient.exitCode, 0);
     } finally {
       Deno.removeSync(config);
+      await Promise.all(servers.map((server) => server.stop()));
+    }
+  },
+});
+
+Deno.test({
+  name: named("client status does not say by the members of another cluster that a node is no member"),
+  ignore: !isAllowed,
+  async fn() {
+    const servers: FakeServer[] = [];
+    const at = (id: number) => member(id, { clientPort: servers[id - 1]?.address.port ?? 1 });
+    // Node 1 was recovered, and node 2 of the old cluster still runs.
+    const recovered = () => ({
+      ...voters(1),
+      clusterUid: "ab".repeat(16),
+      index: 99,
+      term: 9,
+      members: [at(1)],
+    });
+    const old = () => ({
+      ...voters(2),
+      clusterUid: "cd".repeat(16),
+      index: 9,
+      term: 2,
+      members: [at(1), at(2)],
+    });
+    servers.push(
+      new FakeServer((request) => answerOf(request, report(1, { configuration: recovered() }))),
+      new FakeServer((request) => answerOf(request, report(2, { configuration: old() }))),
+    );
+    try {
+      const targets = servers.map(({ address }, index) => ({ node: index + 1, address }));
+      const statuses = await clusterStatuses(targets, { timeoutMs: 20_000 });
+      assertEquals(statuses.map(({ node, member }) => [node, member]), [[1, "voter"], [2, "voter"]]);
+    } finally {
       await Promise.all(servers.map((server) => server.stop()));
     }
   },
