@@ -230,6 +230,16 @@ export class Node {
     this.#replica.receive(from, message, envelope);
   };
 
+  /** Why this node cannot go on, if most of its voters are like this one. */
+  #errorAmong(stranger: PeerEnvelope, hasEntries: boolean): Error {
+    if (isSameCluster(stranger, this.#meantCluster)) {
+      const own = this.#replica.store.machineName;
+      return withAnotherMachine(this.#options, { own, theirs: machineOf(stranger), hasEntries });
+    }
+    if (isSameCluster(stranger, this.#cluster)) return amongOthersThanPinned(this.#options, stranger);
+    return inAnotherCluster(this.#options, this.#cluster, stranger);
+  }
+
   /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
   #receiveStranger(envelope: PeerEnvelope, message: PeerMessage): void {
     if (this.#ending.hasEnded) return;
@@ -237,17 +247,7 @@ export class Node {
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
     const nowMs = this.#platform.now();
     if (this.#strangers.heardStranger(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
-      return this.#ending.fail(
-        isSameCluster(envelope, this.#meantCluster)
-          ? withAnotherMachine(this.#options, {
-            own: this.#replica.store.machineName,
-            theirs: machineOf(envelope),
-            hasEntries: lastLogIndex > 0,
-          })
-          : isSameCluster(envelope, this.#cluster)
-          ? amongOthersThanPinned(this.#options, envelope)
-          : inAnotherCluster(this.#options, this.#cluster, envelope),
-      );
+      return this.#ending.fail(this.#errorAmong(envelope, lastLogIndex > 0));
     }
     if (!this.#strangers.mayTell(message, nowMs)) return;
     const notice = this.#packetTo(envelope.from, STRANGER_NOTICE, "");
