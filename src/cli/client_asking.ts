@@ -27,7 +27,7 @@ export const MEMBERS_LIMIT_MS = 1_000;
 /** A client, and the nodes that it asks. */
 export type Asking = Pick<
   ActionContext,
-  "client" | "credentials" | "targets" | "isForOne" | "isPolite" | "timeoutMs"
+  "client" | "credentials" | "targets" | "cluster" | "isForOne" | "isPolite" | "timeoutMs"
 >;
 
 /** A command that may take minutes does not wait that long in silence for nodes that are not there. */
@@ -75,6 +75,7 @@ export function askingOf(
     client,
     credentials,
     targets,
+    cluster,
     isForOne: node !== undefined || given.values.has("server"),
     isPolite: isPolite || given.flags.has("polite"),
     timeoutMs,
@@ -86,7 +87,7 @@ interface Targets {
   readonly targets: Target[];
   readonly readFrom: "leader" | "any";
   /** The cluster that the options name; empty if they name none. */
-  readonly cluster: NonNullable<DraftyClientOptions["cluster"]>;
+  readonly cluster: ActionContext["cluster"];
   /** Whether the cluster is configured to be polite. */
   readonly isPolite: boolean;
   /** How to connect: with TLS, if the cluster uses it. */

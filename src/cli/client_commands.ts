@@ -84,7 +84,7 @@ sent. What is no printable text is shown as \\xNN; OK stands for a result of no 
     }],
     details:
       `All is well when one node leads, all others follow, and each has what was committed a moment ago. The exit
-code is 8 if nobody leads, or if what is waited for has not come.`,
+code is 8 if nobody leads, or if what is waited for has not come. It is 7 if only nodes of another cluster answer.`,
     examples: [
       "drafty client status",
       "drafty client status --watch",

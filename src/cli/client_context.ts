@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { DraftyClient } from "../client/mod.ts";
+import type { DraftyClient, DraftyClientOptions } from "../client/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import type { CommandText } from "./command.ts";
 import type { Credentials } from "./credentials.ts";
@@ -17,6 +17,8 @@ export interface ActionContext {
   readonly credentials: Credentials;
   /** The same nodes, for commands that ask each of them. */
   readonly targets: readonly Target[];
+  /** The cluster that is meant; empty if any will do. */
+  readonly cluster: NonNullable<DraftyClientOptions["cluster"]>;
   /** Whether one node was named. */
   readonly isForOne: boolean;
   /** Whether the answers are polite. */

@@ -127,7 +127,8 @@ With --json, standard output is one JSON value, and an error is one on standard 
 {"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. At a prompt each command has one line on standard output, errors too.
 
 Exit codes: 0 done, 1 no such key, a condition that does not hold, or not handed over, 2 usage or a change that makes no
-sense, 3 configuration, 6 no room on the disk, 8 no leader, no answer or no lock in time, 9 a lock was lost.`,
+sense, 3 configuration, 6 no room on the disk, 7 another cluster answers, 8 no leader, no answer or no lock in time,
+9 a lock was lost.`,
     examples: [
       "drafty client put colour green",
       "drafty client get colour",

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { nameOf } from "../client/mod.ts";
+import { nameOf, OtherClusterError } from "../client/mod.ts";
 import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
 import { remedyOf, silenceAt } from "../explanation/silence.ts";
+import { isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
@@ -59,6 +60,7 @@ export async function status(context: ActionContext): Promise<number> {
     );
     throw new CommandError("unreachable", `cannot reach ${addresses}: ${remedyOf(silences)}`);
   }
+  requireMeantCluster(statuses, context.cluster);
   const trouble = troubleNow();
   if (trouble === undefined) return EXIT_CODES.done;
   const after = wanted === undefined ? "" : ` after ${duration(timeoutMs)}`;
@@ -79,6 +81,20 @@ function answersIn(statuses: readonly NodeStatus[]): number {
 }
 
 // ------------------------------------------------------------------------------------------ verdicts
+
+/** Nodes tell anybody how they are. So another cluster at these addresses would seem to be the one that is well. */
+function requireMeantCluster(statuses: readonly NodeStatus[], { id, uid }: ActionContext["cluster"]): void {
+  const named = statuses.flatMap(({ node, cluster, clusterUid }) =>
+    cluster === null ? [] : [{ node, clusterId: cluster, clusterUid: clusterUid ?? "" }]
+  );
+  const meant = { clusterId: id ?? "", clusterUid: uid ?? "" };
+  const [stranger] = named;
+  if (id === undefined || stranger === undefined || named.some((one) => isSameCluster(one, meant))) return;
+  throw new OtherClusterError(
+    `node ${stranger.node} belongs to ${nameOfCluster(stranger)}, and the configuration is for ` +
+      `${nameOfCluster(meant)}; correct its addresses, or its [cluster]`,
+  );
+}
 
 function committedBy(statuses: readonly NodeStatus[]): number {
   return Math.max(0, ...statuses.map(({ commitIndex }) => commitIndex ?? 0));

@@ -269,6 +269,40 @@ statusTest("client status --wait healthy does not take two clusters for one", as
   ]);
 });
 
+statusTest(
+  "client status does not take another cluster for the one in its file",
+  async ({ config, first }) => {
+    first.handler = (request) => answerOf(request, leader({ leader: 1, configuration: voters(1) }));
+    const [node] = Deno.readTextFileSync(config).split("\n\n");
+    const uid = "0123456789abcdef0123456789abcdef";
+    const other = "f".repeat(32);
+    const theirs =
+      `drafty: node 1 belongs to cluster "drafty" (uid ${uid}), and the configuration is for cluster`;
+    const remedy = "correct its addresses, or its [cluster]\n";
+    for (
+      const [setting, exitCode, err] of [
+        [`id_pin = "${uid}"`, 0, ""],
+        [`id_pin = "${other}"`, 7, `${theirs} "drafty" (uid ${other}); ${remedy}`],
+        ['id = "shop"', 7, `${theirs} "shop"; ${remedy}`],
+      ] as const
+    ) {
+      Deno.writeTextFileSync(config, `[cluster]\n${setting}\n${node}`);
+      const found = await run(
+        "client",
+        "--config",
+        config,
+        "status",
+        "--wait",
+        "healthy",
+        "--timeout",
+        "60s",
+      );
+      assertEquals([found.exitCode, found.err], [exitCode, err]);
+      assertEquals(cellsOf(found.out)[1]?.[1], "leader", "it still shows who answers");
+    }
+  },
+);
+
 statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
   const wide = cellsOf((await run(...args)).out).slice(0, -1);
