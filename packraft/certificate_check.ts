@@ -33,8 +33,6 @@ export interface ParsedCertificate<Key> {
   readonly raw: Uint8Array;
   /** The key that it certifies. */
   readonly publicKey: Key;
-  /** When it ends, in a form that `Date.parse` reads. */
-  readonly validTo: string;
   /** Whether this key has signed it. */
   verify(key: Key): boolean;
 }
@@ -45,8 +43,8 @@ export function pemsIn(text: string): string[] {
 }
 
 /**
- * The certificate that the other side of a connection has shown, if an authority in `ca` has made it, and when that
- * authority ends. The dates of both are the caller's to check: Deno does not look at those of an authority.
+ * The certificate that the other side of a connection has shown, if an authority in `ca` has made it, and which.
+ * The dates of both are the caller's to check: Deno does not look at those of an authority.
  *
  * @param read makes an `X509Certificate` of DER or PEM, and may throw
  */
@@ -54,26 +52,22 @@ export function genuineCertificate<Certificate extends ParsedCertificate<unknown
   read: (from: Uint8Array | string) => Certificate,
   der: Uint8Array,
   ca: string,
-): { readonly certificate: Certificate; readonly authorityEndsMs: number } | undefined {
+): { readonly certificate: Certificate; readonly issuers: readonly Certificate[] } | undefined {
   try {
     const certificate = read(der);
-    const authorityEndsMs = authorityEndOf(certificate, pemsIn(ca).map(read));
-    return authorityEndsMs === undefined ? undefined : { certificate, authorityEndsMs };
+    const issuers = issuersOf(certificate, pemsIn(ca).map(read));
+    return issuers.length === 0 ? undefined : { certificate, issuers };
   } catch {
     return undefined;
   }
 }
 
-/**
- * When the authority of a certificate ends, in milliseconds since 1970; undefined if none of these has made it. One that
- * was renewed with its key may be there twice, and then the later end counts.
- */
-export function authorityEndOf<Key>(
-  certificate: ParsedCertificate<Key>,
-  authorities: readonly ParsedCertificate<Key>[],
-): number | undefined {
-  const issuers = authorities.filter((authority) => isIssuedBy(certificate, [authority]));
-  return issuers.length === 0 ? undefined : Math.max(...issuers.map(({ validTo }) => Date.parse(validTo)));
+/** The authorities that have made the certificate. One that was renewed with its key may be there twice. */
+export function issuersOf<Certificate extends ParsedCertificate<unknown>>(
+  certificate: Certificate,
+  authorities: readonly Certificate[],
+): Certificate[] {
+  return authorities.filter((authority) => isIssuedBy(certificate, [authority]));
 }
 
 /** Whether one of the authorities has made this very certificate. Never throws: it may be a stranger's. */

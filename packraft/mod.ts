@@ -29,9 +29,9 @@ export { afterAllWith, compareBytes, isBetween } from "./byte_order.ts";
 export { ByteReader } from "./byte_reader.ts";
 export { ByteWriter } from "./byte_writer.ts";
 export {
-  authorityEndOf,
   genuineCertificate,
   isIssuedBy,
+  issuersOf,
   type ParsedCertificate,
   pemsIn,
 } from "./certificate_check.ts";

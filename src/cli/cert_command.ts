@@ -194,7 +194,7 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
   const found = files.all().map(({ path, certificate }) => {
     const { subjectAltName, validFrom } = certificate;
     const { cluster, node, client } = nameInCertificate(subjectAltName) ?? {};
-    const [from, until] = [new Date(validFrom), files.endOf(certificate.toString(), authorities)];
+    const [from, until] = [new Date(validFrom), files.endOf(certificate.toString())];
     const isTrusted = files.isFrom(certificate, authorities);
     const isValid = isTrusted && +from <= nowMs && nowMs < +until;
     return { path, cluster, node, client, from, until, isTrusted, isValid };

@@ -8,7 +8,8 @@
  * @module
  */
 import type { X509Certificate } from "node:crypto";
-import { authorityEndOf, isIssuedBy, pemsIn } from "../../packraft/mod.ts";
+import { isIssuedBy, issuersOf, pemsIn } from "../../packraft/mod.ts";
+import { lastEndMsOf } from "../platform/deno/credentials.ts";
 import type { KeyPair } from "./authority.ts";
 import { CommandError } from "./errors.ts";
 import { IoError } from "./io.ts";
@@ -101,10 +102,11 @@ export class CertificateFiles {
   }
 
   /** When the certificate ends, or its authority if that is earlier. */
-  endOf(pem: string, authorities: readonly string[] = this.authorities()): Date {
+  endOf(pem: string): Date {
     const certificate = new Certificate(pem);
-    const authorityEndsMs = authorityEndOf(certificate, authorities.map((one) => new Certificate(one)));
-    return new Date(Math.min(Date.parse(certificate.validTo), authorityEndsMs ?? Infinity));
+    const issuers = issuersOf(certificate, this.authorities().map((one) => new Certificate(one)));
+    const authorityEndsMs = issuers.length === 0 ? Infinity : lastEndMsOf(issuers);
+    return new Date(Math.min(Date.parse(certificate.validTo), authorityEndsMs));
   }
 
   /** Takes the key with this name out of use. */

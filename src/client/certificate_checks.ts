@@ -21,7 +21,7 @@ export async function requireClusterNode(socket: TLSSocket, check: ServerCheck):
   const { X509Certificate } = await import("node:crypto");
   // The runtime has checked the certificate already, but Deno lets forged ones through.
   const genuine = genuineCertificate((from) => new X509Certificate(from), raw, check.options.ca);
-  if (genuine !== undefined && genuine.authorityEndsMs < Date.now()) {
+  if (genuine?.issuers.every(({ validTo }) => Date.parse(validTo) < Date.now())) {
     throw new Error("the authority of its certificate has ended; give tls.ca and the nodes a new one");
   }
   const isInTime = Date.parse(valid_from) <= Date.now() && Date.now() <= Date.parse(valid_to);

@@ -19,7 +19,7 @@ Deno.test("a certificate counts if one of the authorities has signed it, and not
 Deno.test("nor does one of an old version count, or one whose signature cannot be read", async () => {
   const rawOf = ({ cert }: { cert: string }) => new X509Certificate(cert).raw;
   const counts = (raw: Uint8Array, verify: () => boolean) => {
-    const certificate = { raw, publicKey: 0, validTo: "", verify };
+    const certificate = { raw, publicKey: 0, verify };
     return isIssuedBy(certificate, [certificate]);
   };
   const [current, old] = [rawOf(await certified(NAME)), rawOf(await forged(NAME))];
@@ -35,7 +35,7 @@ Deno.test("nor does one of an old version count, or one whose signature cannot b
 Deno.test("nor does one in which anything around the signed part was changed, though its signature holds", async () => {
   const der = new Uint8Array(new X509Certificate((await certified(NAME)).cert).raw);
   const counts = (raw: Uint8Array) => {
-    const certificate = { raw, publicKey: 0, validTo: "", verify: () => true };
+    const certificate = { raw, publicKey: 0, verify: () => true };
     return isIssuedBy(certificate, [certificate]);
   };
   const longer = Uint8Array.of(0x30, 0x83, 0, ...der.subarray(2));

@@ -5,9 +5,9 @@
  */
 import type { X509Certificate } from "node:crypto";
 import {
-  authorityEndOf,
   type CertifiedName,
   DraftyError,
+  issuersOf,
   nameInCertificate,
   pemsIn,
   wordsOfName,
@@ -65,13 +65,14 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
       `tls.key ${paths.key} is not the key of the certificate in ${paths.cert}; give the two files that were made together`,
     );
   }
-  const authorityEndsMs = authorityEndOf(own, authorities);
-  if (authorityEndsMs === undefined) {
+  const issuers = issuersOf(own, authorities);
+  if (issuers.length === 0) {
     throw new CredentialsError(
       `tls.cert ${paths.cert} is not from an authority in ${paths.ca}; give a certificate that is, or add ` +
         "its authority, also an intermediate one (it has to sign with P-256, P-384, Ed25519, or RSA without PSS)",
     );
   }
+  const authorityEndsMs = lastEndMsOf(issuers);
   if (authorityEndsMs < nowMs) {
     throw new CredentialsError(
       `tls.ca ${paths.ca}: the authority of ${paths.cert} ended on ${
@@ -82,6 +83,11 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
   }
   const endsMs = Math.min(Date.parse(own.validTo), authorityEndsMs);
   return { ca, cert, key, endsMs, endsWithAuthority: endsMs === authorityEndsMs };
+}
+
+/** When the last of these certificates ends. */
+export function lastEndMsOf(certificates: readonly X509Certificate[]): number {
+  return Math.max(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
 
 function problemOf(own: X509Certificate, owner: CertifiedName, nowMs: number): string | undefined {

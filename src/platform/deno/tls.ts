@@ -22,7 +22,7 @@ import {
 import type { Traffic } from "../../metrics/mod.ts";
 import type { ByteStream, Proof } from "../../node/platform.ts";
 import { NO_CERTIFICATE } from "../../node/proofs.ts";
-import { certificatesIn, type Credentials } from "./credentials.ts";
+import { certificatesIn, type Credentials, lastEndMsOf } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
 import { ProvenConnections } from "./proven_connections.ts";
 
@@ -93,13 +93,13 @@ export class TlsIdentity {
     if (genuine === undefined) {
       return refused("its certificate is not from an authority that is trusted here");
     }
-    const { certificate, authorityEndsMs } = genuine;
+    const authorityEndsMs = lastEndMsOf(genuine.issuers);
     if (authorityEndsMs < Date.now()) {
       return refused(`the authority of its certificate ended on ${new Date(authorityEndsMs).toISOString()}`);
     }
     if (!socket.authorized) return refused(unfitnessOf(name));
     if (name === undefined) return refused("its certificate names neither a node nor a client");
-    this.proven.add(socket, certificate, authorityEndsMs);
+    this.proven.add(socket, genuine.certificate, authorityEndsMs);
     return { name, problem: "" };
   }
 
