@@ -209,6 +209,11 @@ export class Machine {
     this.start();
   }
 
+  /** Somebody has mended its directory: it may be started, even if it has refused to go on. */
+  allowStart(): void {
+    if (this.#condition === "refused") this.#condition = "down";
+  }
+
   /** Ends the process. From the next start on, others find it at another port. */
   moveTo(port: number): void {
     this.kill();

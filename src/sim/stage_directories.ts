@@ -6,6 +6,7 @@
 import { encodePacket, FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { Store } from "../kv/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
+import { DATA_PATH } from "./machine.ts";
 import type { World } from "./world.ts";
 
 export class StageDirectories {
@@ -45,6 +46,32 @@ export class StageDirectories {
   /** Stops all nodes, and gives them copies of their directories. */
   moveAll({ isClean }: { readonly isClean: boolean }): void {
     this.#world.force({ kind: "moveCluster", isClean });
+  }
+
+  /** Stops a node and takes the last segment of its log away, until `putBack`. */
+  takeLastSegment(node: NodeId): { putBack(): void } {
+    const machine = this.#world.machine(node);
+    const { disk } = machine;
+    machine.kill();
+    const path = `${DATA_PATH}/${
+      disk.list(DATA_PATH).filter((name) => /^log-\d+\.pack$/.test(name)).sort().at(-1)
+    }`;
+    const bytes = disk.read(path);
+    const change = (deed: string, act: () => void) => {
+      act();
+      disk.syncDirectory(DATA_PATH);
+      this.#world.soundness.forgets(node);
+      this.#world.checker.onOtherDisk(node);
+      this.#world.trace.say(this.#world.queue.nowMs, () => `${path} of node ${node} is ${deed}`, "fault");
+    };
+    change("taken away", () => disk.remove(path));
+    return {
+      putBack: () => {
+        machine.kill();
+        change("put back", () => disk.replaceFile(path, bytes));
+        machine.allowStart();
+      },
+    };
   }
 
   /** Leaves an option in the unit file of a node, for each of its starts. */

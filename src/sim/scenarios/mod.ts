@@ -17,6 +17,7 @@ import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
 import { PROGRAM_SCENARIOS } from "./programs.ts";
 import { QUESTION_SCENARIOS } from "./questions.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
+import { SEGMENT_SCENARIOS } from "./segments.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STATE_SCENARIOS } from "./states.ts";
 import { STOP_SCENARIOS } from "./stops.ts";
@@ -36,6 +37,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...PROGRAM_SCENARIOS,
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
+  ...SEGMENT_SCENARIOS,
   ...FLAG_SCENARIOS,
   ...QUESTION_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
