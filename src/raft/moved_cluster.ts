@@ -9,9 +9,6 @@
  * (`owedEnd`, durable). Until its own log has come there, it does not stand, and it votes for nobody whose log ends
  * before it. The same holds for the directory of an earlier life: it goes on in the newest life that is known.
  *
- * A server may know that the end of its log is gone. Then it tells the others that it has lost something, and does not
- * count itself either. If all had lost their ends, the log that has most would lack committed entries.
- *
  * @module
  */
 import { isNewer, votersOf } from "./configurations.ts";
@@ -49,11 +46,6 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
     node
   );
   if (better.length > 0) return tellOnce(state, role, { kind: "outdated", by: better.sort((a, b) => a - b) });
-  // Writes that it has answered may be lost. Only a person may decide to go on without them.
-  if (role.lacksEnd && !haveOthersAll(state, role)) {
-    const without = toBeAsked(state, role).filter((node) => !remembers(state, role, node));
-    return tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
-  }
   const answers = [...role.answers.values()];
   const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...answers.map(({ term }) => term));
   if (state.isAtEnd(newestTerm)) return;
@@ -83,14 +75,6 @@ function hasHeardEnough(state: ServerState, role: Rejoining): boolean {
   // Files that are older than a member do not name it. But such a member asks this server, which then hears of it.
   const isLate = state.nowMs - role.beganMs >= HEARD_TIMEOUTS * state.options.electionTimeoutMs.max;
   return isLate || haveAnswered(role, role.heard);
-}
-
-/** Whether each majority has another voter that remembers. Then each committed entry is with one of them. */
-function haveOthersAll(state: ServerState, role: Rejoining): boolean {
-  return configurationsInPlay(role).map(votersOf).every((voters) =>
-    voters.filter((node) => node === state.id || !remembers(state, role, node)).length <
-      state.rules.quorum(voters.length)
-  );
 }
 
 function endOf(answer: RejoinAnswer | undefined): LogPosition[] {

@@ -137,7 +137,7 @@ export function handleRejoinRequest(state: ServerState, from: NodeId, request: R
       type: "RejoinResponse",
       term: state.currentTerm,
       round,
-      recall: role.name !== "rejoining" ? "whole" : role.lacksEnd ? "lost" : role.recall,
+      recall: role.name === "rejoining" ? role.recall : "whole",
       isAdmitted: isNewLife(state, from, round),
       life: memberOf(committedConfiguration, from)?.life ?? 0,
       isElsewhere: isElsewhere(state, from, round),

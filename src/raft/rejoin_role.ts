@@ -15,7 +15,6 @@ export function becomeRejoining(
   state: ServerState,
   recall: Exclude<Recall, "whole">,
   reason: string,
-  lacksEnd = false,
 ): void {
   // A random number, so that an answer to an earlier life of this server cannot pass for an answer to this one.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
@@ -23,7 +22,6 @@ export function becomeRejoining(
   setRole(state, {
     name: "rejoining",
     recall,
-    lacksEnd,
     round,
     answers: new Map(),
     committed: state.committedConfiguration,

@@ -106,8 +106,6 @@ export interface LeaderReads {
 export interface Rejoining {
   readonly name: "rejoining";
   readonly recall: Exclude<Recall, "whole">;
-  /** Whether the end of its log is known to be gone. */
-  readonly lacksEnd: boolean;
   /** The number of its question, and of the life that is to begin with it. */
   readonly round: number;
   /** The newest answer of each. */

@@ -110,10 +110,10 @@ export class RaftServer {
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#state.resetElectionTimer();
-    const { lacksEnd } = recovered;
-    // A server that knows that its whole log is gone is not new. Else such servers would begin an empty cluster.
-    const recall = lacksEnd && recovered.recall === "new" ? "lost" : recovered.recall;
-    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall], lacksEnd);
+    // What is left looks like a copy, or like an empty disk. But servers like that would go on together, or begin a
+    // cluster, without writes that they have answered (decision 0061).
+    const recall = recovered.lacksEnd ? "lost" : recovered.recall;
+    if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
     // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;
   }

@@ -1,9 +1,10 @@
-/** A server that knows that the end of its log is gone (src/raft/moved_cluster.ts). */
+/** A server that knows that the end of its log is gone (decision 0061). */
 import { assertEquals } from "@std/assert";
 import type { Recall } from "../../src/raft/mod.ts";
 import { Forgetful, MOVED, toldOf } from "./forgetful.ts";
-import { membersOf } from "./harness.ts";
-import { rejoinRequest } from "./messages.ts";
+import { ELECTION_MAX_MS, membersOf } from "./harness.ts";
+import { membersAt } from "./members.ts";
+import { logOf, rejoinRequest } from "./messages.ts";
 
 Deno.test("a node that knows that its whole log is gone begins no cluster, and lets no other begin one", () => {
   for (const isNewCluster of [false, true]) {
@@ -18,17 +19,18 @@ Deno.test("a node that knows that its whole log is gone begins no cluster, and l
   }
 });
 
-Deno.test("a node alone that lacks the end of its log gives up, unless it hears that the cluster has grown", () => {
+Deno.test("a node alone that lacks the end of its log gives up, unless the cluster has grown and lets it begin anew", () => {
   const options = { ...MOVED, voters: [1], lacksEnd: true };
   const alone = new Forgetful("copied", options);
   assertEquals(toldOf("rejoinImpossible", alone, () => {}).length, 1);
   assertEquals([alone.view.role, alone.persisted], ["rejoining", []]);
 
   const grown = new Forgetful("copied", options);
-  const configurations = [{ ...membersOf([1, 2]), index: 3, term: 2 }];
-  const answer = () => grown.answer(2, 2, "whole", { configurations, lastLogIndex: 3, lastLogTerm: 2 });
+  const configurations = [{ ...membersOf([1, 2, 3]), index: 3, term: 2 }];
+  const answer = () => [2, 3].forEach((from) => grown.answer(from, 2, "whole", { configurations }));
   answer();
   assertEquals(toldOf("rejoinImpossible", grown, answer), []);
+  grown.beginLife(2, 2, 4, configurations[0]);
   assertEquals(grown.view.role, "follower");
 });
 
@@ -38,15 +40,15 @@ Deno.test("a node that lacks the end of its log tells the others that they canno
   assertEquals(told?.type === "RejoinResponse" && told.recall, "lost");
 });
 
-Deno.test("it goes on with its files only if each majority has another node that remembers", () => {
+Deno.test("it never goes on with its files: it waits for a majority without it, or gives up", () => {
   const cases: readonly (readonly [others: readonly Recall[], without?: readonly number[]])[] = [
-    [["copied"]],
+    [["whole"], []],
     [["lost"], [2]],
     [["copied", "copied"]],
     [["copied", "lost"], [3]],
     [["whole", "new"], [3]],
     [["lost", "lost"], [2, 3]],
-    [["copied", "copied", "lost"]],
+    [["copied", "copied", "lost"], [4]],
     [["copied", "copied", "copied", "lost"]],
     [["copied", "copied", "lost", "lost"], [4, 5]],
   ];
@@ -55,15 +57,25 @@ Deno.test("it goes on with its files only if each majority has another node that
     const node = new Forgetful("copied", { ...MOVED, voters, lacksEnd: true });
     const answer = () =>
       others.forEach((recall, at) => {
-        if (node.view.role !== "rejoining") return;
         const earlier = node.events;
         node.answer(at + 2, 2, recall, { configurations: [membersOf(voters)] });
         node.events.unshift(...earlier);
       });
-    const told = toldOf("rejoinImpossible", node, answer);
-    const expected: unknown[] = without === undefined
-      ? [[], "follower"]
-      : [[{ kind: "rejoinImpossible", recall: "copied", without }], "rejoining"];
-    assertEquals([told, node.view.role], expected, others.join());
+    const expected = without === undefined ? [] : [{ kind: "rejoinImpossible", recall: "lost", without }];
+    assertEquals(toldOf("rejoinImpossible", node, answer), expected, others.join());
+    assertEquals([node.view.role, node.persisted], ["rejoining", []]);
+  }
+});
+
+Deno.test("a lone voter that lacks the end of its log does not go on beside its learner, and names it", () => {
+  for (const commitIndex of [0, 4]) {
+    const configuration = membersAt(1, 1, [1], [2]);
+    const node = new Forgetful("copied", { configuration, entries: logOf(1, 1), lacksEnd: true });
+    node.receive(2, rejoinRequest({ term: 0, round: 5 }));
+    node.wait(20 * ELECTION_MAX_MS);
+    assertEquals(node.events, [{ kind: "notAlone", recall: "lost", by: [2] }]);
+    node.answer(2, 1, "whole", { commitIndex, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 });
+    node.wait(20 * ELECTION_MAX_MS);
+    assertEquals([node.view.role, node.persisted], ["rejoining", []]);
   }
 });

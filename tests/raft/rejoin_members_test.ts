@@ -188,14 +188,13 @@ Deno.test("a moved cluster does not wait for the vote of a life that a log says 
 function besideLearner(
   recall: Recall,
   fields: Parameters<Forgetful["answer"]>[3],
-  lacksEnd = false,
 ): Forgetful {
   const { members, ...rest } = membersAt(1, 1, [1], [2]);
   const configuration = {
     ...rest,
     members: members.map((one) => one.id === 2 ? { ...one, admission: 77 } : one),
   };
-  const node = new Forgetful("copied", { configuration, entries: logOf(1, 1), lacksEnd });
+  const node = new Forgetful("copied", { configuration, entries: logOf(1, 1) });
   node.receive(2, rejoinRequest({ term: 0, round: 5 }));
   node.wait(20 * ELECTION_MAX_MS);
   assertEquals(node.events.map(({ kind }) => kind), ["rejoinAsks"], "its own learner is no stranger");
@@ -210,14 +209,4 @@ Deno.test("a lone voter with copied files goes on when its learner has answered,
   }
   const behind = besideLearner("copied", { commitIndex: 4, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 });
   assertEquals([behind.view.role, behind.events], ["rejoining", [{ kind: "outdated", by: [2] }]]);
-});
-
-Deno.test("a lone voter that lacks the end of its log gives up, or names the learner that has more", () => {
-  assertEquals(besideLearner("whole", {}, true).events, [{
-    kind: "rejoinImpossible",
-    recall: "copied",
-    without: [],
-  }]);
-  const more = { commitIndex: 4, commitTerm: 1, lastLogIndex: 4, lastLogTerm: 1 };
-  assertEquals(besideLearner("whole", more, true).events, [{ kind: "outdated", by: [2] }]);
 });

@@ -5,6 +5,7 @@
  */
 import { scenario } from "../scenario.ts";
 import type { Stage } from "../stage.ts";
+import { hasEntries } from "./filters.ts";
 
 const SEGMENT_BYTES = 20_000;
 const SOURCE = "a script that tidies up log files";
@@ -34,6 +35,53 @@ export const SEGMENT_SCENARIOS = [
     c.expect("a node refuses to go on", !c.isUp(1) || !c.isUp(2));
     for (const segment of segments) segment.putBack();
     c.restart(...c.nodes);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("promotion-in-a-lost-segment", {
+    nodes: 2,
+    settings: { segmentBytes: SEGMENT_BYTES, spares: 1 },
+    says:
+      "a learner that lacks the end of its log may have been a voter there, so the other voter is not enough",
+    source: SOURCE,
+  }, (c) => {
+    c.elect(1);
+    const entries = c.drop((message, _from, to) => to === 3 && message.type === "AppendEntriesRequest");
+    c.members.add(3);
+    c.until("node 3 has begun, as a learner", () => c.role(3) === "follower");
+    fillSegment(c);
+    const others = c.drop((message, _from, to) => to === 2 && hasEntries(message));
+    entries.end();
+    c.members.untilVoters(3, [1, 2, 3]);
+    c.put("x", "1", { at: 1 });
+    const segments = [1, 3].map((node) => c.directories.takeLastSegment(node));
+    others.end();
+    c.restart(1, 2, 3);
+    c.advance(5_000);
+    c.expectSame("the leader of three nodes that all lack a write", c.leader, 0);
+    for (const segment of segments) segment.putBack();
+    c.restart(1, 2, 3);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("removal-in-a-lost-segment", {
+    nodes: 2,
+    settings: { segmentBytes: SEGMENT_BYTES },
+    says: "a node that lacks the end of its log does not count on a voter that it may have removed there",
+    source: SOURCE,
+  }, (c) => {
+    c.elect(1);
+    fillSegment(c);
+    c.settle();
+    c.crash(2);
+    c.members.remove(2);
+    c.put("x", "1", { at: 1 });
+    const segment = c.directories.takeLastSegment(1);
+    c.restart(1, 2);
+    c.advance(5_000);
+    c.expectSame("the leader of two nodes that both lack a write", c.leader, 0);
+    segment.putBack();
+    c.restart(1);
     c.expectSame("x", c.get("x"), "1");
   }),
 ];
