@@ -5,12 +5,7 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
-import {
-  type FileSystemError,
-  type FileSystemErrorCode,
-  isShortage,
-  SHORTAGE_REMEDIES,
-} from "./file_system.ts";
+import { FileSystemError, type FileSystemErrorCode, isShortage, SHORTAGE_REMEDIES } from "./file_system.ts";
 
 export type StorageErrorCode =
   | DirectoryErrorCode
@@ -103,20 +98,30 @@ export class StorageIoError extends StorageError {
   }
 }
 
-/** There is no room. Nothing was written, and the same may be tried again. */
+/** There is no room, or the files are not in their place. Nothing was written, and the same may be tried again. */
 export class StorageFullError extends StorageError {
   override readonly name = "StorageFullError";
   override readonly code = "noSpace";
   override readonly fault = "machine";
   readonly path: string;
 
-  constructor(cause: FileSystemError) {
+  constructor(cause: FileSystemError, advice?: string) {
     const remedy = SHORTAGE_REMEDIES[isShortage(cause.code) ? cause.code : "noSpace"];
-    super(`${cause.message}: ${remedy}: writes go on as soon as there is room`, {
-      cause,
-    });
+    super(`${cause.message}: ${advice ?? `${remedy}: writes go on as soon as there is room`}`, { cause });
     this.path = cause.path;
   }
+}
+
+/**
+ * Somebody has taken a file away from under the running node. That is waited out like a full disk, and does not end the
+ * node: its memory may hold the last copy of the data.
+ */
+export function displacedError(path: string, what: string): StorageFullError {
+  return new StorageFullError(
+    new FileSystemError("notFound", "write", path, `it was ${what} while the node ran`),
+    "if it was moved, move it back; else restart the node, but first export its data unless other nodes have it " +
+      "on their disks",
+  );
 }
 
 /** Bytes that another node sent are not the snapshot that it announced. Nothing of them was used. */

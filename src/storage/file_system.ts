@@ -63,6 +63,8 @@ export interface AppendFile {
   sync(): void;
   /** Cuts the file to `sizeBytes`; durable only after `sync`. */
   truncate(sizeBytes: number): void;
+  /** Whether `path` still leads to this file, and nobody else has changed its size. */
+  isInPlace(): boolean;
   close(): void;
 }
 
@@ -85,6 +87,8 @@ export interface DirectoryLock {
   readonly lastSegment: number | undefined;
   /** Notes that this segment is durable. It never fails: the log is as whole without the note. */
   noteSegment(sequence: number): void;
+  /** Whether another file has the name of the lock file now. Whoever made that one was not kept out. */
+  isReplaced(): boolean;
   close(): void;
 }
 

@@ -15,10 +15,10 @@ import type { HardState, LogPosition, Persist } from "../raft/types.ts";
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import type { EntriesRead } from "./durable_storage.ts";
 import { EntryPlaces } from "./entry_places.ts";
-import { StorageFullError } from "./errors.ts";
+import { displacedError, StorageFullError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { CHANGED_AFTER_MS } from "./lock_file.ts";
+import { CHANGED_AFTER_MS, LOCK_FILE_NAME } from "./lock_file.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
@@ -32,7 +32,7 @@ export interface LogSettings {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "note" | "noteSegment">;
+  readonly lock: Pick<DirectoryLock, "note" | "noteSegment" | "isReplaced">;
   readonly owner: FileOwner;
   /** A segment that has reached this size is followed by a new one. */
   readonly segmentBytes: number;
@@ -142,7 +142,7 @@ export class WriteAheadLog {
    * Writes a batch: the hard state, then the entries. It is durable after {@linkcode WriteAheadLog.sync}.
    *
    * @throws RangeError for an entry that leaves a gap (nothing was written)
-   * @throws StorageFullError if there is no room for it: nothing of it was written, and it may be tried again
+   * @throws StorageFullError if there is no room or no place for it: nothing was written, and it may be tried again
    * @throws StorageIoError if the write failed, now or before
    */
   append(persist: Persist): void {
@@ -161,6 +161,7 @@ export class WriteAheadLog {
       this.#beginSegment(persist.hardState ?? this.#hardState);
       this.#writeBatch({ ...persist, hardState: undefined });
     } else {
+      if (this.#syncedBytes === this.#endBytes) this.#requireInPlace(); // once for each sync
       if (this.#endBytes >= this.#settings.segmentBytes) this.#beginSegment(this.#hardState);
       this.#writeBatch(persist);
     }
@@ -377,6 +378,19 @@ export class WriteAheadLog {
       // The name of a snapshot may be used again soon, so that has to go at once.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
       guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage }));
+    }
+  }
+
+  /** An open file takes writes and syncs when it has lost its name, too. But no start would find them. */
+  #requireInPlace(): void {
+    const { guard, lock, directory } = this.#settings;
+    const file = this.#current?.file;
+    if (file !== undefined && !guard.attempt(() => file.isInPlace())) {
+      throw displacedError(file.path, "removed, moved or changed");
+    }
+    // Another process may have begun a segment, which makes void all that is added to this one.
+    if (guard.attempt(() => lock.isReplaced())) {
+      throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
     }
   }
 

@@ -160,7 +160,12 @@ export class DenoFileSystem implements FileSystem {
               if (mustSync) file.syncDataSync();
             }),
         );
+        const { ino } = Deno.lstatSync(lockPath);
         return Object.assign(notes, {
+          isReplaced: () => {
+            const found = attempt("stat", lockPath, () => statOrUndefined(lockPath));
+            return found !== undefined && found.ino !== ino;
+          },
           close: () => {
             this.#garbage.finish(); // files must not vanish under whoever has the lock next
             notes.leave();
@@ -178,12 +183,16 @@ export class DenoFileSystem implements FileSystem {
 class DenoAppendFile implements AppendFile {
   readonly path: string;
   readonly #file: Deno.FsFile;
+  /** No other file can get this number while this one is open. */
+  readonly #inode: number | null;
   #sizeBytes: number;
 
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
     this.#file = file;
-    this.#sizeBytes = sizeOrClose(file);
+    const { ino, size } = statOrClose(file);
+    this.#inode = ino;
+    this.#sizeBytes = size;
   }
 
   get sizeBytes(): number {
@@ -209,6 +218,11 @@ class DenoAppendFile implements AppendFile {
     });
   }
 
+  isInPlace(): boolean {
+    const found = attempt("stat", this.path, () => statOrUndefined(this.path));
+    return found?.ino === this.#inode && found.size === this.#sizeBytes;
+  }
+
   close(): void {
     this.#file.close();
   }
@@ -224,7 +238,7 @@ class DenoReadFile implements ReadFile {
   constructor(path: string, file: Deno.FsFile) {
     this.path = path;
     this.#file = file;
-    this.sizeBytes = sizeOrClose(file);
+    this.sizeBytes = statOrClose(file).size;
   }
 
   read(offset: number, into: Uint8Array): number {
@@ -247,9 +261,9 @@ class DenoReadFile implements ReadFile {
 }
 
 /** For constructors: if they throw, nobody has the file to close it. */
-function sizeOrClose(file: Deno.FsFile): number {
+function statOrClose(file: Deno.FsFile): Deno.FileInfo {
   try {
-    return file.statSync().size;
+    return file.statSync();
   } catch (error) {
     file.close();
     throw error;

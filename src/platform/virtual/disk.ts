@@ -189,6 +189,7 @@ export class SimDisk implements FileSystem {
       if (mustSync) file.sync();
     });
     const lock: DirectoryLock = Object.assign(notes, {
+      isReplaced: () => (this.#find(lockPath) ?? file) !== file,
       close: () => {
         if (this.#locks.get(path) !== lock) return;
         notes.leave();
@@ -351,6 +352,7 @@ export class SimDisk implements FileSystem {
         file.truncate(sizeBytes);
         file.changedMs = this.nowMs();
       },
+      isInPlace: () => this.#find(path) === file,
       close: handle.close,
     };
   }

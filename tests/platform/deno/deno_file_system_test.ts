@@ -300,6 +300,7 @@ test("disk-full: a full device is told as such, and nothing is lost by it", (tem
         append: (bytes) => (isFull ? full : file).append(bytes),
         sync: () => file.sync(),
         truncate: (sizeBytes) => file.truncate(sizeBytes),
+        isInPlace: () => file.isInPlace(),
         close() {
           file.close();
           full.close();

@@ -1,0 +1,70 @@
+/** What a person or a tool does to the files of a node that runs. */
+import { assertEquals, assertThrows } from "@std/assert";
+import { DenoFileSystem } from "../../../src/platform/deno/deno_file_system.ts";
+import { adoptDirectory } from "../../../src/storage/adoption.ts";
+import type { DataDirectory } from "../../../src/storage/data_directory.ts";
+import { StorageFullError } from "../../../src/storage/errors.ts";
+import { inspectDirectory } from "../../../src/storage/inspect.ts";
+import { segmentName } from "../../../src/storage/segment_format.ts";
+import { appendAndSync, entry, IDENTITY, open, PagesState, persist } from "../../storage/log_fixture.ts";
+
+const mayUseFiles = (["read", "write"] as const).every((name) =>
+  Deno.permissions.querySync({ name }).state === "granted"
+);
+const SECOND = persist(undefined, entry(2, 1));
+
+/** `run` gets an open directory with one entry. */
+function test(name: string, run: (storage: DataDirectory, path: string) => void): void {
+  if (!mayUseFiles) console.log(`ignored for lack of --allow-read or --allow-write: ${name}`);
+  Deno.test(name, { ignore: !mayUseFiles || Deno.build.os === "windows" }, () => {
+    const temp = Deno.makeTempDirSync({ prefix: "drafty-storage-" });
+    const { storage } = open(new DenoFileSystem(), {}, `${temp}/1`);
+    try {
+      appendAndSync(storage, persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1)));
+      run(storage, storage.path);
+    } finally {
+      storage.close();
+      Deno.removeSync(temp, { recursive: true });
+    }
+  });
+}
+
+const MISHAPS: Record<string, (segment: string, directory: string) => void> = {
+  "its segment was removed": (segment) => Deno.removeSync(segment),
+  "its segment was cut": (segment) => Deno.truncateSync(segment),
+  "a copy took the place of its segment": (segment) => {
+    Deno.copyFileSync(segment, `${segment}.copy`);
+    Deno.renameSync(`${segment}.copy`, segment);
+  },
+  "its directory was removed": (_, directory) => Deno.removeSync(directory, { recursive: true }),
+};
+
+for (const [what, happen] of Object.entries(MISHAPS)) {
+  test(`a log takes no batch after ${what}`, (storage, path) => {
+    const segment = `${path}/${segmentName(1)}`;
+    happen(segment, path);
+    assertThrows(
+      () => storage.append(SECOND),
+      StorageFullError,
+      `${segment}: it was removed, moved or changed`,
+    );
+  });
+}
+
+test("a directory that was moved takes no batch and no snapshot, until it is back", (storage, path) => {
+  Deno.renameSync(path, `${path}.away`);
+  assertThrows(() => storage.append(SECOND), StorageFullError, "move it back");
+  assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 }), StorageFullError, "move it back");
+  Deno.renameSync(`${path}.away`, path);
+  appendAndSync(storage, SECOND);
+  const { recall, lastIndex } = inspectDirectory(new DenoFileSystem(), path, new PagesState());
+  assertEquals([recall, lastIndex], ["whole", 2]);
+});
+
+test("a log goes on without its lock file, but not after another process has come in", (storage, path) => {
+  Deno.removeSync(`${path}/lock`);
+  appendAndSync(storage, SECOND);
+  adoptDirectory(new DenoFileSystem(), path, IDENTITY);
+  const third = persist(undefined, entry(3, 1));
+  assertThrows(() => storage.append(third), StorageFullError, `${path}/lock: it was replaced`);
+});
