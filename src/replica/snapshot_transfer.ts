@@ -55,10 +55,11 @@ export class SnapshotSending {
     } catch (error) {
       if (error instanceof StorageFullError) return undefined;
       const reader = this.#readers.get(chunk.index);
-      if (!(error instanceof SnapshotDamage) || reader === undefined) throw error;
-      reader.close();
+      const info = reader?.info ?? this.#storage.snapshot;
+      if (!(error instanceof SnapshotDamage) || info === undefined) throw error;
+      reader?.close();
       this.#readers.delete(chunk.index);
-      this.#own.replace(reader.info, error.message);
+      this.#own.replace(info, error.message);
       return undefined;
     }
   }

@@ -7,6 +7,8 @@ import type { ClientResponse } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { LogPosition, NodeId } from "../raft/mod.ts";
 import type { DurableStorage, SnapshotInfo } from "../storage/durable_storage.ts";
+import { StorageFullError } from "../storage/errors.ts";
+import { SnapshotDamage } from "../storage/snapshot_reader.ts";
 import type { ReplicaEvent } from "./events.ts";
 import { nothingYet, snapshotFailed } from "./responses.ts";
 import { SnapshotTaking } from "./snapshot_taking.ts";
@@ -65,7 +67,7 @@ export class SnapshotWork<Asker> {
   request(asker: Asker, nowMs: number): void {
     const { storage: { snapshot }, store: { lastApplied }, answer } = this.#options;
     if (lastApplied === 0) return answer(asker, nothingYet());
-    if (snapshot?.index === lastApplied && !this.isDamaged) {
+    if (snapshot?.index === lastApplied && !this.isDamaged && !this.#findsRemoved(snapshot)) {
       return answer(asker, this.#responseOf(snapshot));
     }
     this.#askers.push(asker);
@@ -132,6 +134,16 @@ export class SnapshotWork<Asker> {
     this.#taking.noteInstalled();
     const { snapshot } = this.#options.storage;
     if (snapshot !== undefined) this.answerAll(this.#responseOf(snapshot));
+  }
+
+  #findsRemoved(snapshot: SnapshotInfo): boolean {
+    try {
+      this.#options.storage.openSnapshot()?.close();
+    } catch (error) {
+      if (error instanceof SnapshotDamage) this.replace(snapshot, error.message);
+      else if (!(error instanceof StorageFullError)) throw error;
+    }
+    return this.isDamaged;
   }
 
   #begin(nowMs: number): void {

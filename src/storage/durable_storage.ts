@@ -100,7 +100,10 @@ export interface DurableStorage {
   readonly snapshot: SnapshotInfo | undefined;
   /** Begins the file of a snapshot of the state right after `position`. One at a time. */
   beginSnapshot(position: LogPosition): SnapshotWriter;
-  /** Opens the newest snapshot. Throws StorageFullError while the process may open no more files. */
+  /**
+   * Opens the newest snapshot. Throws StorageFullError while the process may open no more files, and SnapshotDamage if
+   * somebody has removed it.
+   */
   openSnapshot(): SnapshotReader | undefined;
   /** Begins to receive a snapshot. One at a time. */
   beginReceiving(info: SnapshotInfo): SnapshotReceiver;

@@ -44,10 +44,15 @@ export class SnapshotFiles {
     const { fileSystem, guard } = this.#settings;
     const newest = this.#newest;
     if (newest === undefined) return undefined;
+    const path = this.#pathOf(newest);
+    // No failure of the disk: that would end the node, whose memory may hold the last copy of the state.
+    if (guard.attempt(() => fileSystem.kindOf(path)) === "nothing") {
+      throw new SnapshotDamage(0, `${path} was removed while the node ran`);
+    }
     return new SnapshotFileReader(
       guard,
       newest,
-      guard.attemptOrUndo(() => fileSystem.openRead(this.#pathOf(newest)), () => {}),
+      guard.attemptOrUndo(() => fileSystem.openRead(path), () => {}),
     );
   }
 
