@@ -20,6 +20,9 @@ import { decodeSnapshotHeader, type SnapshotHeader, snapshotIndex } from "./snap
 /** The names that files have until they are whole: a segment, a snapshot, one that is received. */
 const UNFINISHED_NAME = /^(log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
 
+/** The directory may be whole without it. A backup, which is the advice for other damage, would then lose writes. */
+const STRANGE_SNAPSHOT = " than the log: if it was copied here, move it away first, and start the node again";
+
 /** A file by its name, and its header or what is wrong with it. */
 interface SurveyedFile<Header> {
   readonly path: string;
@@ -75,7 +78,7 @@ export function surveyDirectory(fileSystem: FileSystem, path: string): Survey {
     snapshots.findLast(({ header }) => header !== undefined))?.header?.owner;
   return {
     segments: segments.map((file) => withProblem(file, strangeTo(owner, file.header))),
-    snapshots: snapshots.map((file) => withProblem(file, strangeTo(owner, file.header))),
+    snapshots: snapshots.map((file) => withProblem(file, strangeTo(owner, file.header, STRANGE_SNAPSHOT))),
     unfinished,
     unknown,
     owner,
@@ -187,13 +190,14 @@ function misnamed({ position }: SnapshotHeader, index: number): string | undefin
 function strangeTo(
   owner: FileOwner | undefined,
   header: { readonly owner: FileOwner } | undefined,
+  more = "",
 ): string | undefined {
   if (owner === undefined || header === undefined) return undefined;
   if (
     header.owner.clusterId !== owner.clusterId || header.owner.node !== owner.node ||
     header.owner.directoryId.every((byte, at) => byte === owner.directoryId[at])
   ) return undefined;
-  return "the file is from another data directory";
+  return `the file is from another data directory${more}`;
 }
 
 /** The name of the state machine of a directory, unless that is the key-value store, or no file says it. */

@@ -294,6 +294,16 @@ Deno.test("a segment of another directory of the same node is found", () => {
   checkDamage(disk, /log-0+2\.pack: .*the file is from another data directory/);
 });
 
+Deno.test("a snapshot of an earlier directory of the same node is found, and is to be moved away", () => {
+  const { disk, remembered } = make(30, 12);
+  const foreign = makeDisk();
+  const { storage } = open(foreign, { ...OPTIONS, drawId: () => new Uint8Array(16).fill(0xee) });
+  takeSnapshot(storage, remembered, 20);
+  const path = `d/${snapshotName(20)}`;
+  put(disk, path, foreign.read(path));
+  checkDamage(disk, /from another data directory than the log: if it was copied here, move it away first/);
+});
+
 Deno.test("a segment of the same shape and another content is found by the one after it", () => {
   const { disk } = make(30, 0);
   const other = makeDisk();
