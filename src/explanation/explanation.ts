@@ -99,11 +99,15 @@ function explainTransfer({ node, transferTo }: NodeReport): string[] {
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {
-  return reports.filter(({ isDiskFull }) => isDiskFull).map(({ node, role }) =>
+  const full = reports.filter(({ isDiskFull }) => isDiskFull).map(({ node, role }) =>
     role === "leader"
       ? `the disk of node ${node} is full: it refuses writes until there is room, and serves reads`
       : `the disk of node ${node} is full: it takes no new entries until there is room`
   );
+  // Nodes report both in the same way, and a restart would throw away what only their memory has.
+  const orMoved =
+    "a node also calls its disk full if its files were moved or removed: read its log before a restart";
+  return full.length === 0 ? [] : [...full, orMoved];
 }
 
 /** What people should see to: each warning once, with the nodes that it is about. */

@@ -152,6 +152,7 @@ explains("full disks", [leader({ isDiskFull: true }), report(2), report(3, { isD
   LEADS,
   "The disk of node 1 is full: it refuses writes until there is room, and serves reads.",
   "The disk of node 3 is full: it takes no new entries until there is room.",
+  "A node also calls its disk full if its files were moved or removed: read its log before a restart.",
   "Nodes 2 and 3 follow and have everything up to entry 57.",
   "Nothing waits.",
 ]);
