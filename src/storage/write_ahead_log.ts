@@ -15,10 +15,11 @@ import type { HardState, LogPosition, Persist } from "../raft/types.ts";
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import type { EntriesRead } from "./durable_storage.ts";
 import { EntryPlaces } from "./entry_places.ts";
-import { displacedError, StorageFullError } from "./errors.ts";
+import { StorageFullError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { CHANGED_AFTER_MS, LOCK_FILE_NAME } from "./lock_file.ts";
+import { FileWatch } from "./file_watch.ts";
+import { CHANGED_AFTER_MS } from "./lock_file.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
@@ -81,6 +82,7 @@ export interface LogStart {
 
 export class WriteAheadLog {
   readonly #settings: LogSettings;
+  readonly #watch: FileWatch;
   #hardState: HardState;
   #last: LogPosition;
   #closed: ClosedSegment[];
@@ -103,6 +105,7 @@ export class WriteAheadLog {
   /** All that `start` says is durable. */
   constructor(settings: LogSettings, start: LogStart) {
     this.#settings = settings;
+    this.#watch = new FileWatch(settings);
     this.#hardState = start.hardState;
     this.#last = start.last;
     this.#closed = [...start.closed];
@@ -161,7 +164,9 @@ export class WriteAheadLog {
       this.#beginSegment(persist.hardState ?? this.#hardState);
       this.#writeBatch({ ...persist, hardState: undefined });
     } else {
-      if (this.#syncedBytes === this.#endBytes) this.#requireInPlace(); // once for each sync
+      if (this.#syncedBytes === this.#endBytes && this.#current !== undefined) {
+        this.#watch.requireInPlace(this.#current.file);
+      }
       if (this.#endBytes >= this.#settings.segmentBytes) this.#beginSegment(this.#hardState);
       this.#writeBatch(persist);
     }
@@ -378,19 +383,6 @@ export class WriteAheadLog {
       // The name of a snapshot may be used again soon, so that has to go at once.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
       guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage }));
-    }
-  }
-
-  /** An open file takes writes and syncs when it has lost its name, too. But no start would find them. */
-  #requireInPlace(): void {
-    const { guard, lock, directory } = this.#settings;
-    const file = this.#current?.file;
-    if (file !== undefined && !guard.attempt(() => file.isInPlace())) {
-      throw displacedError(file.path, "removed, moved or changed");
-    }
-    // Another process may have begun a segment, which makes void all that is added to this one.
-    if (guard.attempt(() => lock.isReplaced())) {
-      throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
     }
   }
 

@@ -4,6 +4,7 @@ import { DenoFileSystem } from "../../../src/platform/deno/deno_file_system.ts";
 import { adoptDirectory } from "../../../src/storage/adoption.ts";
 import type { DataDirectory } from "../../../src/storage/data_directory.ts";
 import { StorageFullError } from "../../../src/storage/errors.ts";
+import { LOOK_EVERY_MS } from "../../../src/storage/file_watch.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/segment_format.ts";
 import { appendAndSync, entry, IDENTITY, open, PagesState, persist } from "../../storage/log_fixture.ts";
@@ -13,15 +14,29 @@ const mayUseFiles = (["read", "write"] as const).every((name) =>
 );
 const SECOND = persist(undefined, entry(2, 1));
 
-/** `run` gets an open directory with one entry. */
-function test(name: string, run: (storage: DataDirectory, path: string) => void): void {
+/** Its clock moves only when the test says so. */
+class TimedFileSystem extends DenoFileSystem {
+  timeMs = Date.now() + 60_000; // ahead of the times of the files, which would else seem to be put back
+
+  override nowMs(): number {
+    return this.timeMs;
+  }
+}
+
+/** `run` gets an open directory with one entry, and the next batch looks at the files. */
+function test(
+  name: string,
+  run: (storage: DataDirectory, path: string, clock: { timeMs: number }) => void,
+): void {
   if (!mayUseFiles) console.log(`ignored for lack of --allow-read or --allow-write: ${name}`);
   Deno.test(name, { ignore: !mayUseFiles || Deno.build.os === "windows" }, () => {
     const temp = Deno.makeTempDirSync({ prefix: "drafty-storage-" });
-    const { storage } = open(new DenoFileSystem(), {}, `${temp}/1`);
+    const files = new TimedFileSystem();
+    const { storage } = open(files, {}, `${temp}/1`);
     try {
       appendAndSync(storage, persist({ currentTerm: 1, votedFor: 2 }, entry(1, 1)));
-      run(storage, storage.path);
+      files.timeMs += LOOK_EVERY_MS;
+      run(storage, storage.path, files);
     } finally {
       storage.close();
       Deno.removeSync(temp, { recursive: true });
@@ -61,10 +76,28 @@ test("a directory that was moved takes no batch and no snapshot, until it is bac
   assertEquals([recall, lastIndex], ["whole", 2]);
 });
 
-test("a log goes on without its lock file, but not after another process has come in", (storage, path) => {
-  Deno.removeSync(`${path}/lock`);
-  appendAndSync(storage, SECOND);
-  adoptDirectory(new DenoFileSystem(), path, IDENTITY);
-  const third = persist(undefined, entry(3, 1));
-  assertThrows(() => storage.append(third), StorageFullError, `${path}/lock: it was replaced`);
-});
+test(
+  "a log goes on without its lock file, but not after another process has come in",
+  (storage, path, clock) => {
+    Deno.removeSync(`${path}/lock`);
+    appendAndSync(storage, SECOND);
+    adoptDirectory(new DenoFileSystem(), path, IDENTITY);
+    clock.timeMs += LOOK_EVERY_MS;
+    const third = persist(undefined, entry(3, 1));
+    assertThrows(() => storage.append(third), StorageFullError, `${path}/lock: it was replaced`);
+  },
+);
+
+test(
+  "batches that follow each other share one look, also when the clock is set back",
+  (storage, path, clock) => {
+    appendAndSync(storage, SECOND);
+    Deno.removeSync(`${path}/${segmentName(1)}`);
+    clock.timeMs += LOOK_EVERY_MS - 1;
+    appendAndSync(storage, persist(undefined, entry(3, 1)));
+    clock.timeMs -= 3_600_000;
+    for (let tries = 0; tries < 2; tries++) {
+      assertThrows(() => storage.append(persist(undefined, entry(4, 1))), StorageFullError);
+    }
+  },
+);

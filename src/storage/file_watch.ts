@@ -1,0 +1,47 @@
+/**
+ * Notices that somebody has taken the files away from under a running node. An open file takes writes and syncs when it
+ * has lost its name, too. But no start would find them.
+ *
+ * @module
+ */
+import type { DiskGuard } from "./disk_guard.ts";
+import { displacedError } from "./errors.ts";
+import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
+import { LOCK_FILE_NAME } from "./lock_file.ts";
+
+/** A look before each batch made a lone put a tenth dearer. And no look saves what was written before it. */
+export const LOOK_EVERY_MS = 20;
+
+interface WatchedDirectory {
+  readonly fileSystem: Pick<FileSystem, "nowMs">;
+  readonly guard: DiskGuard;
+  readonly directory: string;
+  readonly lock: Pick<DirectoryLock, "isReplaced">;
+}
+
+export class FileWatch {
+  readonly #watched: WatchedDirectory;
+  /** When all was last found in its place. */
+  #foundMs = -Infinity;
+
+  constructor(watched: WatchedDirectory) {
+    this.#watched = watched;
+  }
+
+  /** @throws StorageFullError if the segment is not under its name, or the lock file is another one */
+  requireInPlace(segment: AppendFile): void {
+    const { fileSystem, guard, lock, directory } = this.#watched;
+    const nowMs = fileSystem.nowMs();
+    // This clock may be set back.
+    if (Math.abs(nowMs - this.#foundMs) < LOOK_EVERY_MS) return;
+    this.#foundMs = -Infinity;
+    if (!guard.attempt(() => segment.isInPlace())) {
+      throw displacedError(segment.path, "removed, moved or changed");
+    }
+    // Another process may have begun a segment, which makes void all that is added to this one.
+    if (guard.attempt(() => lock.isReplaced())) {
+      throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
+    }
+    this.#foundMs = nowMs;
+  }
+}
