@@ -167,7 +167,8 @@ const STAGES: readonly Stage[] = [
           .map(oneShot)
         : []),
     ],
-    lanes: PROCESSORS + 1,
+    // The short tests mostly wait. Those of whole clusters also need the processors.
+    lanes: PROCESSORS + (IS_ALL ? 1 : 2),
   },
   ...(IS_ALL
     ? [{
