@@ -6,7 +6,7 @@
  */
 import type { DiskGuard } from "./disk_guard.ts";
 import { displacedError } from "./errors.ts";
-import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
+import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 
 /** A look before each batch made a lone put a tenth dearer. And no look saves what was written before it. */
@@ -35,13 +35,28 @@ export class FileWatch {
     // This clock may be set back.
     if (Math.abs(nowMs - this.#foundMs) < LOOK_EVERY_MS) return;
     this.#foundMs = -Infinity;
-    if (!guard.attempt(() => segment.isInPlace())) {
+    if (sees(guard, () => !segment.isInPlace())) {
       throw displacedError(segment.path, "removed, moved or changed");
     }
     // Another process may have begun a segment, which makes void all that is added to this one.
-    if (guard.attempt(() => lock.isReplaced())) {
+    if (sees(guard, () => lock.isReplaced())) {
       throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
     }
     this.#foundMs = nowMs;
   }
+}
+
+/**
+ * A look that is denied shows nothing, and the open files still work. It must not end the node: a wrong chmod of a
+ * directory above them often comes to all nodes at once.
+ */
+function sees(guard: DiskGuard, look: () => boolean): boolean {
+  return guard.attempt(() => {
+    try {
+      return look();
+    } catch (error) {
+      if (error instanceof FileSystemError && error.code === "denied") return false;
+      throw error;
+    }
+  });
 }
