@@ -14,7 +14,7 @@ import type {
   SnapshotReceiver,
   SnapshotWriter,
 } from "./durable_storage.ts";
-import { BadSnapshotError, DataDirectoryError, displacedError } from "./errors.ts";
+import { BadSnapshotError, DataDirectoryError } from "./errors.ts";
 import { FileSystemError, type ReadFile } from "./file_system.ts";
 import { snapshotName } from "./snapshot_format.ts";
 import { type BodySum, readPages, SnapshotDamage, SnapshotFileReader } from "./snapshot_reader.ts";
@@ -58,10 +58,6 @@ export class SnapshotFiles {
 
   beginWriting(position: LogPosition): SnapshotWriter {
     if (this.#isWriting) throw new Error("a snapshot is being taken already");
-    const { fileSystem, guard, directory } = this.#settings;
-    if (guard.attempt(() => fileSystem.kindOf(directory)) === "nothing") {
-      throw displacedError(directory, "removed or moved");
-    }
     const writer = new SnapshotFileWriter(
       this.#settings,
       position,

@@ -6,10 +6,10 @@
  * @module
  */
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
-import { StorageFullError } from "./errors.ts";
-import type { AppendFile, FileSystem } from "./file_system.ts";
+import { displacedError, StorageFullError } from "./errors.ts";
+import { type AppendFile, type FileSystem, FileSystemError } from "./file_system.ts";
 
-/** Each method throws StorageFullError where there is no room: then the file can only be discarded. */
+/** Each method throws StorageFullError where there is no room or no place: then the file can only be discarded. */
 export class UnfinishedFile {
   readonly #fileSystem: FileSystem;
   readonly #guard: DiskGuard;
@@ -66,9 +66,14 @@ export class UnfinishedFile {
   /** Nothing to undo for want of room: nobody relies on the file, and it goes away as a whole. */
   #attempt<Result>(run: () => Result): Result {
     if (this.#full !== undefined) throw this.#full;
+    this.#guard.requireUsable();
     try {
-      return this.#guard.attemptOrUndo(run, () => {});
-    } catch (error) {
+      return run();
+    } catch (cause) {
+      // A file or a directory that was taken away is no failure of the disk.
+      const error = cause instanceof FileSystemError && cause.code === "notFound"
+        ? displacedError(this.#directory, "removed, moved or changed")
+        : this.#guard.failUnlessUndone(cause, () => {});
       if (error instanceof StorageFullError) this.#full = error;
       throw error;
     }

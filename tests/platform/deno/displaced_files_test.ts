@@ -7,7 +7,15 @@ import { StorageFullError } from "../../../src/storage/errors.ts";
 import { LOOK_EVERY_MS } from "../../../src/storage/file_watch.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/segment_format.ts";
-import { appendAndSync, entry, IDENTITY, open, PagesState, persist } from "../../storage/log_fixture.ts";
+import {
+  appendAndSync,
+  bodyOf,
+  entry,
+  IDENTITY,
+  open,
+  PagesState,
+  persist,
+} from "../../storage/log_fixture.ts";
 
 const mayUseFiles = (["read", "write"] as const).every((name) =>
   Deno.permissions.querySync({ name }).state === "granted"
@@ -101,3 +109,41 @@ test(
     }
   },
 );
+
+const FIRST = [entry(1, 1)];
+
+/** Each begins a file, and returns what gives that file its name. */
+const NEW_FILES: Record<string, (storage: DataDirectory) => { finish(): unknown; abort(): void }> = {
+  "a snapshot": (storage) => storage.beginSnapshot({ index: 1, term: 1 }),
+  "a received snapshot": (storage) => {
+    const { info, body } = bodyOf(FIRST, 1);
+    const receiver = storage.beginReceiving(info);
+    receiver.write(body);
+    return { finish: () => receiver.finish(new PagesState(), true), abort: () => receiver.abort() };
+  },
+};
+
+for (const [what, begin] of Object.entries(NEW_FILES)) {
+  test(
+    `${what} whose directory is moved meanwhile is given up, and the log goes on later`,
+    (storage, path) => {
+      const file = begin(storage);
+      Deno.renameSync(path, `${path}.away`);
+      assertThrows(() => file.finish(), StorageFullError, "move it back");
+      file.abort();
+      assertThrows(() => begin(storage), StorageFullError, "move it back");
+      Deno.renameSync(`${path}.away`, path);
+      begin(storage).finish();
+      appendAndSync(storage, SECOND);
+    },
+  );
+}
+
+test("a segment that is due between two looks waits for its directory", (storage, path) => {
+  appendAndSync(storage, persist(undefined, entry(2, 1, 5_000)));
+  const third = persist(undefined, entry(3, 1));
+  Deno.renameSync(path, `${path}.away`);
+  assertThrows(() => storage.append(third), StorageFullError, "move it back");
+  Deno.renameSync(`${path}.away`, path);
+  appendAndSync(storage, third);
+});
