@@ -193,7 +193,7 @@ export function openDirectory(
       dropped: garbage,
     },
     log: writeAheadLog,
-    snapshots: new SnapshotFiles({ fileSystem, guard, directory: path, owner }, writeAheadLog, restored.info),
+    snapshots: new SnapshotFiles(settings, writeAheadLog, restored.info),
     nameCluster: (clusterUid) => owner.clusterUid = clusterUid,
   };
 }

@@ -30,7 +30,7 @@ export class FileWatch {
 
   /** @throws StorageFullError if the segment is not under its name, or the lock file is another one */
   requireInPlace(segment: AppendFile): void {
-    const { fileSystem, guard, lock, directory } = this.#watched;
+    const { fileSystem, guard } = this.#watched;
     const nowMs = fileSystem.nowMs();
     // This clock may be set back.
     if (Math.abs(nowMs - this.#foundMs) < LOOK_EVERY_MS) return;
@@ -39,10 +39,15 @@ export class FileWatch {
       throw displacedError(segment.path, "removed, moved or changed");
     }
     // Another process may have begun a segment, which makes void all that is added to this one.
-    if (sees(guard, () => lock.isReplaced())) {
-      throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
-    }
+    requireOwnLock(this.#watched);
     this.#foundMs = nowMs;
+  }
+}
+
+/** @throws StorageFullError if the lock file is another one */
+export function requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): void {
+  if (sees(guard, () => lock.isReplaced())) {
+    throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
   }
 }
 

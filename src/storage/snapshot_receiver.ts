@@ -31,13 +31,13 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #isOpen = true;
 
   constructor(settings: SnapshotSettings, info: SnapshotInfo, install: InstallReceived, onEnd: () => void) {
-    const { fileSystem, guard, directory, owner } = settings;
+    const { owner } = settings;
     this.info = info;
     this.#install = install;
     this.#onEnd = onEnd;
     // Not the name of one that is being taken here meanwhile.
     const suffix = ".received.tmp";
-    this.#file = new UnfinishedFile(fileSystem, guard, directory, snapshotName(info.index), suffix);
+    this.#file = new UnfinishedFile(settings, snapshotName(info.index), suffix);
     try {
       this.#file.append(encodeSnapshotHeader({ owner, position: info }));
     } catch (error) {

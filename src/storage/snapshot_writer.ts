@@ -6,12 +6,10 @@
 import { ByteWriter } from "../../packraft/byte_writer.ts";
 import { crc32 } from "../../packraft/crc32.ts";
 import type { LogPosition } from "../raft/types.ts";
-import type { DiskGuard } from "./disk_guard.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotWriter } from "./durable_storage.ts";
 import type { FileOwner } from "./file_header.ts";
-import type { FileSystem } from "./file_system.ts";
 import { beginPageCrc, encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
-import { UnfinishedFile } from "./unfinished_file.ts";
+import { type FilePlace, UnfinishedFile } from "./unfinished_file.ts";
 
 /** Small pages are gathered until there is this much to write. */
 const FLUSH_BYTES = 256 * 1024;
@@ -19,10 +17,7 @@ const FLUSH_BYTES = 256 * 1024;
 const FIRST_BUFFER_BYTES = 8 * 1024;
 
 /** Where the snapshots of a directory live. */
-export interface SnapshotSettings {
-  readonly fileSystem: FileSystem;
-  readonly guard: DiskGuard;
-  readonly directory: string;
+export interface SnapshotSettings extends FilePlace {
   readonly owner: FileOwner;
 }
 
@@ -43,12 +38,12 @@ export class SnapshotFileWriter implements SnapshotWriter {
     install: (info: SnapshotInfo, file: UnfinishedFile, wantedAfter: number) => SnapshotInfo,
     onEnd: () => void,
   ) {
-    const { fileSystem, guard, directory, owner } = settings;
+    const { owner } = settings;
     this.position = position;
     this.#install = install;
     this.#onEnd = onEnd;
     this.#buffer.raw(encodeSnapshotHeader({ owner, position }));
-    this.#file = new UnfinishedFile(fileSystem, guard, directory, snapshotName(position.index));
+    this.#file = new UnfinishedFile(settings, snapshotName(position.index));
   }
 
   get writtenBytes(): number {

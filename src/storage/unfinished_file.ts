@@ -7,13 +7,20 @@
  */
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import { displacedError, StorageFullError } from "./errors.ts";
-import { type AppendFile, type FileSystem, FileSystemError } from "./file_system.ts";
+import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
+import { requireOwnLock } from "./file_watch.ts";
+
+/** Where a file is made. */
+export interface FilePlace {
+  readonly fileSystem: FileSystem;
+  readonly guard: DiskGuard;
+  readonly directory: string;
+  readonly lock: Pick<DirectoryLock, "isReplaced">;
+}
 
 /** Each method throws StorageFullError where there is no room or no place: then the file can only be discarded. */
 export class UnfinishedFile {
-  readonly #fileSystem: FileSystem;
-  readonly #guard: DiskGuard;
-  readonly #directory: string;
+  readonly #place: FilePlace;
   readonly #finalPath: string;
   readonly #file: AppendFile;
   readonly path: string;
@@ -22,10 +29,10 @@ export class UnfinishedFile {
   #full: StorageFullError | undefined;
 
   /** @param suffix what the name ends with until it is final */
-  constructor(fileSystem: FileSystem, guard: DiskGuard, directory: string, name: string, suffix = ".tmp") {
-    this.#fileSystem = fileSystem;
-    this.#guard = guard;
-    this.#directory = directory;
+  constructor(place: FilePlace, name: string, suffix = ".tmp") {
+    const { fileSystem, directory } = place;
+    requireOwnLock(place);
+    this.#place = place;
     this.#finalPath = `${directory}/${name}`;
     this.path = this.#finalPath + suffix;
     this.#file = this.#attempt(() => {
@@ -46,13 +53,15 @@ export class UnfinishedFile {
   /** Syncs it, gives it its name, calls `onNamed`, and makes the name durable. Returns the path. */
   publish(onNamed?: () => void): string {
     this.sync();
+    // A backup may have taken the place of the directory. A new file would replace its files, or have them removed.
+    requireOwnLock(this.#place);
     this.#attempt(() => {
       this.#close();
-      this.#fileSystem.rename(this.path, this.#finalPath);
+      this.#place.fileSystem.rename(this.path, this.#finalPath);
     });
-    this.#guard.attempt(() => {
+    this.#place.guard.attempt(() => {
       onNamed?.();
-      this.#fileSystem.syncDirectory(this.#directory);
+      this.#place.fileSystem.syncDirectory(this.#place.directory);
     });
     return this.#finalPath;
   }
@@ -60,20 +69,22 @@ export class UnfinishedFile {
   /** Removes it, unless it has been published. After a failure of the disk it is left for the next start. */
   discard(): void {
     this.#close();
-    if (!this.#guard.hasFailed) this.#guard.removeIfPossible(() => this.#fileSystem.remove(this.path));
+    if (!this.#place.guard.hasFailed) {
+      this.#place.guard.removeIfPossible(() => this.#place.fileSystem.remove(this.path));
+    }
   }
 
   /** Nothing to undo for want of room: nobody relies on the file, and it goes away as a whole. */
   #attempt<Result>(run: () => Result): Result {
     if (this.#full !== undefined) throw this.#full;
-    this.#guard.requireUsable();
+    this.#place.guard.requireUsable();
     try {
       return run();
     } catch (cause) {
       // A file or a directory that was taken away is no failure of the disk.
       const error = cause instanceof FileSystemError && cause.code === "notFound"
-        ? displacedError(this.#directory, "removed, moved or changed")
-        : this.#guard.failUnlessUndone(cause, () => {});
+        ? displacedError(this.#place.directory, "removed, moved or changed")
+        : this.#place.guard.failUnlessUndone(cause, () => {});
       if (error instanceof StorageFullError) this.#full = error;
       throw error;
     }

@@ -409,9 +409,9 @@ export class WriteAheadLog {
 
 /** Writes a segment's file and gives it its name. Returns its path. */
 export function publishSegment(settings: LogSettings, sequence: number, bytes: Uint8Array): string {
-  const { fileSystem, guard, directory, lock } = settings;
+  const { fileSystem, lock } = settings;
   const writtenMs = fileSystem.nowMs();
-  const unfinished = new UnfinishedFile(fileSystem, guard, directory, segmentName(sequence));
+  const unfinished = new UnfinishedFile(settings, segmentName(sequence));
   try {
     unfinished.append(bytes);
     return unfinished.publish(() => {

@@ -147,3 +147,18 @@ test("a segment that is due between two looks waits for its directory", (storage
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, third);
 });
+
+for (const [what, begin] of Object.entries(NEW_FILES)) {
+  test(`${what} changes nothing in a copy that has taken the place of the directory`, (storage, path) => {
+    const file = begin(storage);
+    Deno.renameSync(path, `${path}.away`);
+    Deno.mkdirSync(path);
+    for (const { name } of Deno.readDirSync(`${path}.away`)) {
+      Deno.copyFileSync(`${path}.away/${name}`, `${path}/${name}`);
+    }
+    assertThrows(() => file.finish(), StorageFullError, `${path}/lock: it was replaced`);
+    file.abort();
+    assertThrows(() => begin(storage), StorageFullError, `${path}/lock: it was replaced`);
+    assertEquals(new DenoFileSystem().list(path), ["lock", segmentName(1)]);
+  });
+}
