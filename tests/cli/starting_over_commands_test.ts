@@ -74,6 +74,16 @@ directoryTest("drafty adopt refuses a directory in which something is missing", 
   assertMatch(err, /does not hold all that its node promised: start the node/);
 });
 
+directoryTest("drafty adopt refuses a directory that lacks its last segment", async (path) => {
+  const last = new DenoFileSystem().list(path).at(-1);
+  Deno.removeSync(`${path}/${last}`);
+  const before = contentOf(path);
+  const { exitCode, err } = await run("adopt", path, "--yes");
+  assertEquals(exitCode, 5, err);
+  assertStringIncludes(err, `lacks its last segment, ${last}`);
+  assertEquals(contentOf(path), before);
+});
+
 directoryTest("drafty recover wants the node to be stopped, without a majority too", async (path) => {
   const lock = new DenoFileSystem().lock(path);
   const { exitCode, err } = await run("recover", path);
