@@ -151,6 +151,7 @@ export function openDirectory(
     highestSequence: Math.max(survey.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     mustBegin,
     mustRejoin: recall === "lost",
+    lacksEnd: missingSegment !== undefined,
     voided: mustBegin ? garbage : [],
   });
   if (!mustBegin) {

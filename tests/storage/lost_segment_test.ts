@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { appendAll } from "../../src/storage/disk_guard.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
-import { appendAndSync, entry, makeDisk, open, persist } from "./log_fixture.ts";
+import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
 
 const VOTED = { currentTerm: 1, votedFor: 1 };
@@ -64,4 +64,20 @@ Deno.test("a log that had only one segment is missed too, also if the lock file 
     assertEquals([next.recovered.lacksEnd, next.report.missingSegment], [true, segmentName(1)]);
     next.close();
   }
+});
+
+Deno.test("a snapshot that arrives before the first batch does not hide that the last segment is missing", () => {
+  const disk = withThreeSegments();
+  disk.remove(`d/${segmentName(3)}`);
+  const { storage, state } = open(disk, {}, "d");
+  const { info, body } = bodyOf([1, 2, 3, 4].map((index) => entry(index, 1)), 4);
+  const receiver = storage.beginReceiving(info);
+  receiver.write(body);
+  receiver.finish(state, false);
+  disk.killProcess();
+  const next = open(disk, {}, "d").storage;
+  assertEquals(next.recovered.lacksEnd, true);
+  appendAndSync(next, persist({ ...VOTED, life: 5 }, entry(5, 1)));
+  next.close();
+  assertEquals(inspectDirectory(disk, "d").missingSegment, undefined);
 });
