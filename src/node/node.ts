@@ -236,8 +236,8 @@ export class Node {
       const own = this.#replica.store.machineName;
       return withAnotherMachine(this.#options, { own, theirs: machineOf(stranger), hasEntries });
     }
-    if (isSameCluster(stranger, this.#cluster)) return amongOthersThanPinned(this.#options, stranger);
-    return inAnotherCluster(this.#options, this.#cluster, stranger);
+    if (isSameCluster(stranger, this.#clusterOfData)) return amongOthersThanPinned(this.#options, stranger);
+    return inAnotherCluster(this.#options, this.#clusterOfData, stranger);
   }
 
   /** Tells a node of another cluster that it has the wrong address, or learns that this node has. */
@@ -309,13 +309,19 @@ export class Node {
     return { clusterId: this.#options.config.clusterId, clusterUid: this.#replica.clusterUid };
   }
 
+  /** Damage may have taken the entry with the uid. The headers of the other files still say whose they are. */
+  get #clusterOfData(): Cluster {
+    const clusterUid = this.#replica.clusterUid || this.#directory.report.clusterUid;
+    return { clusterId: this.#options.config.clusterId, clusterUid };
+  }
+
   /**
    * Whose nodes this one listens to. Without the pin, an empty disk would begin a life in any cluster that speaks first.
    * The node does not show the pin as its uid: others would take that for a past, and a wrong pin could end them.
    */
   get #meantCluster(): Cluster {
-    const { clusterId, idPin = "" } = this.#options.config;
-    return { clusterId, clusterUid: this.#replica.clusterUid || idPin };
+    const own = this.#clusterOfData;
+    return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.idPin ?? "" } : own;
   }
 
   #tell(event: ReplicaEvent): void {
@@ -398,12 +404,13 @@ export class Node {
 
   /** Stops the node if the configuration names another cluster than the directory: nobody should get the wrong data. */
   #requirePinnedCluster(): void {
-    const { clusterUid } = this.#replica;
-    if (this.#isPinChecked || clusterUid === "") return;
+    if (this.#isPinChecked) return;
+    const own = this.#clusterOfData;
+    if (own.clusterUid === "") return;
     this.#isPinChecked = true;
-    const { clusterId, idPin } = this.#options.config;
-    if (idPin === undefined || idPin === clusterUid) return;
-    const error = pinnedToAnother(this.#options, { clusterId, clusterUid });
+    const { idPin } = this.#options.config;
+    if (idPin === undefined || idPin === own.clusterUid) return;
+    const error = pinnedToAnother(this.#options, own);
     if (this.#isStarted) this.#ending.failSoon(error);
     else throw error;
   }

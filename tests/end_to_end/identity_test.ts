@@ -241,3 +241,48 @@ testOnProcesses("a node with id_pin and an empty disk takes nothing of another c
     await assertAllAgree(cluster, acknowledged);
   });
 });
+
+testOnProcesses(
+  "a damaged directory is not given to another cluster if its headers name its own",
+  async () => {
+    await withCluster({ storage: { segmentBytes: 65_536, snapshotAfterBytes: 2 ** 24 } }, async (cluster) => {
+      using writer = cluster.client();
+      for (let count = 0; count < 4; count++) await writer.put(`key ${count}`, "x".repeat(50_000));
+      await cluster.waitForEqualApplied();
+      const { clusterUid } = await writer.status();
+      await cluster.terminateAll();
+      const old = `${cluster.directory}/old`;
+      Deno.renameSync(cluster.dataDirectory, old);
+      // The entry with the uid is lost with this.
+      Deno.writeFileSync(`${old}/3/${segmentName(1)}`, new Uint8Array(1_000));
+      const segments = () => inspectDirectory(new DenoFileSystem(), `${old}/3`).segments;
+      const before = segments();
+
+      // Another cluster begins at these addresses.
+      await cluster.startAll();
+      using client = cluster.client();
+      const acknowledged: Acknowledged[] = [];
+      await putNoted(client, acknowledged, "key", "theirs");
+      await cluster.waitForEqualApplied();
+      const theirs = await client.status();
+      await cluster.node(3).terminate();
+      const config = cluster.writeConfig("old.toml", cluster.config.nodes);
+      const start = () => runDrafty(["--node", "3", "--config", config, "--data", old]);
+      const { code, output } = await start();
+      assertEquals(segments(), before, output);
+      assertEquals(code, 7, output);
+      assertStringIncludes(output, `belongs to cluster "chaos" (uid ${clusterUid}), and the nodes of`);
+
+      // A pin does not make it theirs.
+      Deno.writeTextFileSync(
+        config,
+        Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nid_pin = "${theirs.clusterUid}"`),
+      );
+      const pinned = await start();
+      assertEquals([pinned.code, segments()], [7, before], pinned.output);
+      assertStringIncludes(pinned.output, `(uid ${clusterUid}), and id_pin of`);
+      await cluster.node(3).start();
+      await assertAllAgree(cluster, acknowledged);
+    });
+  },
+);
