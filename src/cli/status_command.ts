@@ -33,7 +33,9 @@ export async function status(context: ActionContext): Promise<number> {
   let statuses = await ask(context, timeoutMs);
   // During writes, the newest entries are never everywhere. So the check uses what was committed a moment ago.
   let committed = committedBy(statuses);
-  const troubleNow = () => wanted === "healthy" ? troubleOf(statuses, committed) : leaderless(statuses);
+  const troubleNow = () =>
+    (wanted === "healthy" ? troubleOf(statuses, committed) : undefined) ??
+      leaderless(withoutStrangers(statuses, context.cluster));
   while (wanted !== undefined && troubleNow() !== undefined && performance.now() + POLL_MS < deadlineMs) {
     const nowMs = performance.now();
     const pauseMs = Math.min(
@@ -94,6 +96,19 @@ function requireMeantCluster(statuses: readonly NodeStatus[], { id, uid }: Actio
     `node ${stranger.node} belongs to ${nameOfCluster(stranger)}, and the configuration is for ` +
       `${nameOfCluster(meant)}; correct its addresses, or its [cluster]`,
   );
+}
+
+/** The leader of another cluster serves nobody who means this one. If only strangers answer, there is no need to wait. */
+function withoutStrangers(
+  statuses: readonly NodeStatus[],
+  { id, uid = "" }: ActionContext["cluster"],
+): readonly NodeStatus[] {
+  if (id === undefined) return statuses;
+  const meant = { clusterId: id, clusterUid: uid };
+  const own = statuses.filter(({ cluster, clusterUid }) =>
+    isSameCluster({ clusterId: cluster ?? id, clusterUid: clusterUid ?? "" }, meant)
+  );
+  return own.some(({ reachable }) => reachable) ? own : statuses;
 }
 
 function committedBy(statuses: readonly NodeStatus[]): number {

@@ -303,6 +303,22 @@ statusTest(
   },
 );
 
+statusTest(
+  "client status does not take the leader of another cluster for its own",
+  async ({ config, first }) => {
+    // Node 7 is of the cluster that is meant, and knows no leader.
+    const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
+    first.handler = (request) => {
+      const answer = answerOf(request, leader({ leader: 1, configuration, followers: [] }));
+      return answer.type === "StatusResponse" ? { ...answer, clusterId: "shop" } : answer;
+    };
+    const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
+    Deno.writeTextFileSync(config, running.join("\n\n"));
+    const { exitCode, err } = await waitInVain({ config, wait: "leader" });
+    assertEquals([exitCode, err], [8, "drafty: no leader is known after 1.0 s: drafty explain says why\n"]);
+  },
+);
+
 statusTest("tables fold on a narrow screen, with the first column again", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
   const wide = cellsOf((await run(...args)).out).slice(0, -1);
