@@ -19,18 +19,17 @@ export const runAdopt = onDirectory("adopt", (path, given, io) => {
   const found = showReading(io, (files) => readSurvivor(files, path, stateFor(files, path)));
   const { node, clusterId, inspection: { recall, missingSegment } } = found;
   io.out(summaryOf(found, Date.now()));
-  if (recall === "lost") {
-    throw new CommandError(
-      "incompleteLog",
-      `${path} does not hold all that its node promised: start the node, and it fetches what it lacks from the others`,
-    );
-  }
-  // A copy only may be old. This one would vote as if it had the writes that it has lost (decision 0061).
   if (missingSegment !== undefined) {
     throw new CommandError(
       "incompleteLog",
       `${path} lacks its last segment, ${missingSegment}: put it back, or start the node beside a majority of the ` +
         `others; if neither can be done, "drafty recover ${path}" goes on from what is left`,
+    );
+  }
+  if (recall === "lost") {
+    throw new CommandError(
+      "incompleteLog",
+      `${path} does not hold all that its node promised: start the node, and it fetches what it lacks from the others`,
     );
   }
   if (recall !== "copied") {

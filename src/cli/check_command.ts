@@ -74,8 +74,7 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
   if (superfluous.length > 0) lines.push(`${counted(superfluous.length, "file")} that a start removes`);
   for (const { text } of problems) lines.push(text);
   if (problems.length > 0) {
-    const hasLoss = recall === "lost" || missingSegment !== undefined;
-    const next = hasLoss && inspection.unknown.length === 0 ? `; ${NEXT_AFTER_LOSS}` : "";
+    const next = recall === "lost" && inspection.unknown.length === 0 ? `; ${NEXT_AFTER_LOSS}` : "";
     lines.push(`${counted(problems.length, "problem")}${next}`);
   } else lines.push(segments.length === 0 ? NO_LOG : VERDICTS[recall]);
   return lines;

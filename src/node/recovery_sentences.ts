@@ -13,7 +13,7 @@ export const OTHER_DIGEST =
 
 export function recoverySentences({ recovered, report }: DataDirectory): string[] {
   const { hardState, base, entries, snapshot, recall } = recovered;
-  const { cutBytes, tear, damage, copied } = report;
+  const { cutBytes, tear, damage, copied, missingSegment } = report;
   const lastIndex = lastIndexAfter(base, entries);
   const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
   const log = entries.length === 0 ? "an empty log" : `a log of entries ${base.index + 1} to ${lastIndex}`;
@@ -26,6 +26,8 @@ export function recoverySentences({ recovered, report }: DataDirectory): string[
       `finds its disk damaged: ${describeDamage(damage)}; ` +
         "it takes no part until it has found out from the others what it may have promised",
     );
+  } else if (missingSegment !== undefined) {
+    sentences.push(`lacks its last segment, ${missingSegment}: it asks the others what it may have promised`);
   } else if (hardState.doubt?.kind === "putBack") {
     sentences.push("was put back, as a leader has told it: it asks the others what it may have promised");
   } else if (recall === "lost") {

@@ -110,9 +110,7 @@ export class RaftServer {
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
     this.#state.resetElectionTimer();
-    // What is left looks like a copy, or like an empty disk. But servers like that would go on together, or begin a
-    // cluster, without writes that they have answered (decision 0061).
-    const recall = recovered.lacksEnd ? "lost" : recovered.recall;
+    const { recall } = recovered;
     if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
     // A lone voter has nobody to wait for.
     if (this.#state.isVoter && this.#state.voters.length === 1) this.#state.electionDeadlineMs = nowMs;

@@ -108,8 +108,6 @@ export interface Recovered {
   /** Entries up to this one were known to be committed; those that the log has are. */
   readonly commitIndex: number;
   readonly recall: Recall;
-  /** The end of the log is known to be gone. Other copied files only may be older than what the server promised. */
-  readonly lacksEnd?: boolean;
 }
 
 /** What there is at the very beginning. */

@@ -124,7 +124,10 @@ export function openDirectory(
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
   const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
-  const recall = recallOf({ log, damage, copied, hasSnapshot: newest !== undefined }, options);
+  const recall = recallOf(
+    { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
+    options,
+  );
   // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
   const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
   const garbage = garbageOf(survey, log, restored.info);
@@ -151,7 +154,6 @@ export function openDirectory(
     highestSequence: Math.max(survey.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     mustBegin,
     mustRejoin: recall === "lost",
-    lacksEnd: missingSegment !== undefined,
     voided: mustBegin ? garbage : [],
   });
   if (!mustBegin) {
@@ -175,7 +177,6 @@ export function openDirectory(
       entries: log.entries,
       commitIndex,
       recall,
-      ...(missingSegment === undefined ? {} : { lacksEnd: true }),
     },
     report: {
       path,
@@ -298,14 +299,18 @@ export function restoreNewest(
 
 /** What a directory remembers of its node's past. */
 export function recallOf(
-  { log, damage, copied, hasSnapshot }: {
+  { log, damage, missingSegment, copied, hasSnapshot }: {
     readonly log: RecoveredLog;
     readonly damage: Damage | undefined;
+    readonly missingSegment: string | undefined;
     readonly copied: string | undefined;
     readonly hasSnapshot: boolean;
   },
   { isRejoining }: Pick<OpenOptions, "isRejoining">,
 ): Recall {
+  // What is left looks like a copy, or like an empty disk. But such nodes would go on together, or begin a cluster,
+  // without writes that they have answered (decision 0061).
+  if (missingSegment !== undefined) return "lost";
   if (!log.hasHardState && !hasSnapshot && damage === undefined) return "new";
   if (damage !== undefined || isRejoining === true) return "lost";
   if (log.hardState.doubt?.kind === "putBack") return "lost";

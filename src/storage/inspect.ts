@@ -134,6 +134,7 @@ export function inspectDirectory(
     : { ...restored.damage, index: lastIndex + 1 };
   const note = lockNoteOf(fileSystem, path);
   const copied = whyCopied(fileSystem, survey, lockIdentityOf(fileSystem, path), log, note);
+  const missingSegment = missingSegmentOf(survey.segments, note.lastSegment);
   const segments = inspectSegments(path, survey, newest?.index ?? 0);
   const damage = allDamage(fileSystem, survey, segments, firstDamage, log);
   const isUsed = (file: { readonly use: FileUse }) => file.use !== "notNeeded";
@@ -160,14 +161,17 @@ export function inspectDirectory(
     unknown: survey.unknown,
     lockProblem: lockProblemOf(fileSystem, path),
     copied,
-    missingSegment: missingSegmentOf(survey.segments, note.lastSegment),
+    missingSegment,
     lastIndex,
     lastTerm: (log.entries.at(-1) ?? log.base).term,
     hardState: log.hardState,
     commitIndex: Math.max(restored.info?.index ?? 0, Math.min(log.mark.commitIndex, lastIndex)),
     writtenMs: log.mark.writtenMs,
     entries: log.entries,
-    recall: recallOf({ log, damage: firstDamage, copied, hasSnapshot: newest !== undefined }, {}),
+    recall: recallOf(
+      { log, damage: firstDamage, missingSegment, copied, hasSnapshot: newest !== undefined },
+      {},
+    ),
     records: (segment) => recordsOf(fileSystem, survey, segment),
   };
 }

@@ -76,8 +76,6 @@ export interface LogStart {
   readonly mustBegin: boolean;
   /** The first batch must begin a new life: the recall of this one has holes, which the new segment would hide. */
   readonly mustRejoin: boolean;
-  /** The last segment is missing. Only a batch may begin a new one: that hides the loss, and must tell of the new life. */
-  readonly lacksEnd: boolean;
   /** Files that the next new segment makes void. */
   readonly voided: readonly string[];
 }
@@ -98,7 +96,6 @@ export class WriteAheadLog {
   #highestSequence: number;
   #mustBegin: boolean;
   #mustRejoin: boolean;
-  #lacksEnd: boolean;
   #voided: string[];
   /** What is known to be committed. */
   #commitIndex: number;
@@ -122,7 +119,6 @@ export class WriteAheadLog {
     this.#highestSequence = start.highestSequence;
     this.#mustBegin = start.mustBegin;
     this.#mustRejoin = start.mustRejoin;
-    this.#lacksEnd = start.lacksEnd;
     this.#voided = [...start.voided];
     this.#commitIndex = start.commitIndex;
   }
@@ -223,7 +219,7 @@ export class WriteAheadLog {
     this.#last = position;
     this.#mustBegin = true;
     // Not until the hard state for it is known: see `append`.
-    if (!this.#mustRejoin && !this.#lacksEnd) this.#beginIfThereIsRoom();
+    if (!this.#mustRejoin) this.#beginIfThereIsRoom();
   }
 
   /**
@@ -382,7 +378,6 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
-    this.#lacksEnd = false;
     this.#settings.lock.noteSegment(sequence);
     for (const path of this.#voided.splice(0)) {
       // The name of a snapshot may be used again soon, so that has to go at once.

@@ -27,7 +27,6 @@ export interface ForgetfulOptions {
   readonly entries?: readonly Entry[];
   readonly commitIndex?: number;
   readonly isNewCluster?: boolean;
-  readonly lacksEnd?: boolean;
 }
 
 /** Its log has entries 1 and 2, the first of them committed, and it was in term 2. */
@@ -51,7 +50,7 @@ export class Forgetful {
     options: ForgetfulOptions = {},
   ) {
     const { voters = [1, 2, 3], hardState = { currentTerm: 0, votedFor: 0 }, entries = [] } = options;
-    const { commitIndex = 0, isNewCluster = false, lacksEnd = false } = options;
+    const { commitIndex = 0, isNewCluster = false } = options;
     const { configuration = membersOf(voters) } = options;
     let drawn = 0;
     const raft = {
@@ -59,7 +58,7 @@ export class Forgetful {
       random: () => (drawn++ % 97) / 97,
       isNewCluster,
     };
-    const recovered = { ...NOTHING_RECOVERED, hardState, entries, commitIndex, recall, lacksEnd };
+    const recovered = { ...NOTHING_RECOVERED, hardState, entries, commitIndex, recall };
     this.server = new RaftServer(raft, recovered, 0);
   }
 

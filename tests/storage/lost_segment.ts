@@ -1,5 +1,5 @@
 /** Without its last segment, a log looks like the whole log of an earlier day. People remove "logs" to make room. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { adoptDirectory } from "../../src/storage/adoption.ts";
 import type { FileSystem } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
@@ -26,11 +26,14 @@ export function checkLostSegment(
   assertEquals(inspectDirectory(files, path).copied, why);
   for (let starts = 0; starts < 2; starts++) {
     const doubting = start();
-    assertEquals([doubting.recovered.recall, doubting.report.copied], ["copied", why]);
+    assertEquals([doubting.recovered.recall, doubting.report.copied], ["lost", why]);
     stop(doubting);
   }
-  adoptDirectory(files, path, IDENTITY);
-  const adopted = start();
-  assertEquals([adopted.recovered.recall, adopted.recovered.entries.length], ["whole", 2]);
-  adopted.close();
+  assertThrows(() => adoptDirectory(files, path, IDENTITY), Error, "the recall is lost");
+  const rejoining = start();
+  appendAndSync(rejoining, persist({ currentTerm: 2, votedFor: 2, life: 3 }));
+  rejoining.close();
+  const back = start();
+  assertEquals([back.recovered.recall, back.recovered.entries.length], ["whole", 2]);
+  back.close();
 }

@@ -7,7 +7,7 @@ import { checkLostSegment } from "./lost_segment.ts";
 
 const VOTED = { currentTerm: 1, votedFor: 1 };
 
-Deno.test("a node that was killed misses its last segment, until somebody adopts what is left", () => {
+Deno.test("a node that was killed misses its last segment, until it begins a new life", () => {
   const disk = makeDisk();
   checkLostSegment(disk, "d", () => disk.killProcess());
 });
@@ -28,8 +28,8 @@ Deno.test("a start that finds no segment left makes none before its first batch"
   assertEquals(disk.list("d"), ["lock"]);
 
   const { storage } = open(disk, {}, "d");
-  assertEquals([storage.recovered.recall, storage.recovered.lacksEnd], ["new", true]);
-  appendAndSync(storage, persist(VOTED, entry(1, 1, 10)));
+  assertEquals(storage.recovered.recall, "lost");
+  appendAndSync(storage, persist({ ...VOTED, life: 1 }, entry(1, 1, 10)));
   storage.close();
   const next = open(disk, {}, "d").storage;
   assertEquals([next.recovered.recall, next.recovered.entries.length], ["whole", 1]);
@@ -61,7 +61,7 @@ Deno.test("a log that had only one segment is missed too, also if the lock file 
     }
     disk.remove(`d/${segmentName(1)}`);
     const next = open(disk, {}, "d").storage;
-    assertEquals([next.recovered.lacksEnd, next.report.missingSegment], [true, segmentName(1)]);
+    assertEquals([next.recovered.recall, next.report.missingSegment], ["lost", segmentName(1)]);
     next.close();
   }
 });
@@ -76,7 +76,7 @@ Deno.test("a snapshot that arrives before the first batch does not hide that the
   receiver.finish(state, false);
   disk.killProcess();
   const next = open(disk, {}, "d").storage;
-  assertEquals(next.recovered.lacksEnd, true);
+  assertEquals(next.recovered.recall, "lost");
   appendAndSync(next, persist({ ...VOTED, life: 5 }, entry(5, 1)));
   next.close();
   assertEquals(inspectDirectory(disk, "d").missingSegment, undefined);
