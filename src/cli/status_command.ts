@@ -8,7 +8,7 @@ import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
 import { remedyOf, silenceAt } from "../explanation/silence.ts";
-import { isSameCluster, nameOfCluster } from "../replica/strangers.ts";
+import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
@@ -84,31 +84,36 @@ function answersIn(statuses: readonly NodeStatus[]): number {
 
 // ------------------------------------------------------------------------------------------ verdicts
 
+type MeantCluster = ActionContext["cluster"];
+
 /** Nodes tell anybody how they are. So another cluster at these addresses would seem to be the one that is well. */
-function requireMeantCluster(statuses: readonly NodeStatus[], { id, uid }: ActionContext["cluster"]): void {
-  const named = statuses.flatMap(({ node, cluster, clusterUid }) =>
-    cluster === null ? [] : [{ node, clusterId: cluster, clusterUid: clusterUid ?? "" }]
-  );
-  const meant = { clusterId: id ?? "", clusterUid: uid ?? "" };
+function requireMeantCluster(statuses: readonly NodeStatus[], meant: MeantCluster): void {
+  const named = statuses.filter(({ cluster }) => cluster !== null);
   const [stranger] = named;
-  if (id === undefined || stranger === undefined || named.some((one) => isSameCluster(one, meant))) return;
+  if (stranger === undefined || !named.every((one) => isStranger(one, meant))) return;
   throw new OtherClusterError(
-    `node ${stranger.node} belongs to ${nameOfCluster(stranger)}, and the configuration is for ` +
-      `${nameOfCluster(meant)}; correct its addresses, or its [cluster]`,
+    `node ${stranger.node} belongs to ${
+      nameOfCluster(clusterOf(stranger.cluster, stranger.clusterUid))
+    }, and the ` +
+      `configuration is for ${
+        nameOfCluster(clusterOf(meant.id, meant.uid))
+      }; correct its addresses, or its [cluster]`,
   );
 }
 
 /** The leader of another cluster serves nobody who means this one. If only strangers answer, there is no need to wait. */
-function withoutStrangers(
-  statuses: readonly NodeStatus[],
-  { id, uid = "" }: ActionContext["cluster"],
-): readonly NodeStatus[] {
-  if (id === undefined) return statuses;
-  const meant = { clusterId: id, clusterUid: uid };
-  const own = statuses.filter(({ cluster, clusterUid }) =>
-    isSameCluster({ clusterId: cluster ?? id, clusterUid: clusterUid ?? "" }, meant)
-  );
+function withoutStrangers(statuses: readonly NodeStatus[], meant: MeantCluster): readonly NodeStatus[] {
+  const own = statuses.filter((one) => !isStranger(one, meant));
   return own.some(({ reachable }) => reachable) ? own : statuses;
+}
+
+function isStranger({ cluster, clusterUid }: NodeStatus, { id, uid }: MeantCluster): boolean {
+  if (id === undefined || cluster === null) return false;
+  return !isSameCluster(clusterOf(cluster, clusterUid), clusterOf(id, uid));
+}
+
+function clusterOf(id?: string | null, uid?: string | null): Cluster {
+  return { clusterId: id ?? "", clusterUid: uid ?? "" };
 }
 
 function committedBy(statuses: readonly NodeStatus[]): number {
