@@ -81,6 +81,11 @@ async function waitInVain(options: Record<string, string>, time = new SocketTime
   return { exitCode: end.exitCode, out, err: sentenceOf(end, false) };
 }
 
+/** Gives a busy machine time. */
+function waitUntilHealthy(config: string): Promise<Captured> {
+  return run("client", "--config", config, "status", "--wait", "healthy", "--timeout", "60s");
+}
+
 function cellsOf(table: string): string[][] {
   return table.trimEnd().split("\n").map((line) => line.trim().split(/ {2,}/));
 }
@@ -287,16 +292,7 @@ statusTest(
       ] as const
     ) {
       Deno.writeTextFileSync(config, `[cluster]\n${setting}\n${node}`);
-      const found = await run(
-        "client",
-        "--config",
-        config,
-        "status",
-        "--wait",
-        "healthy",
-        "--timeout",
-        "60s",
-      );
+      const found = await waitUntilHealthy(config);
       assertEquals([found.exitCode, found.err], [exitCode, err]);
       assertEquals(cellsOf(found.out)[1]?.[1], "leader", "it still shows who answers");
     }
@@ -371,16 +367,7 @@ Deno.test({
       const { err } = await waitInVain({ config, wait: "healthy" });
       assertStringIncludes(err, "node 1 leads, and does not hear node 2");
       silentMs = 20;
-      const patient = await run(
-        "client",
-        "--config",
-        config,
-        "status",
-        "--wait",
-        "healthy",
-        "--timeout",
-        "60s",
-      );
+      const patient = await waitUntilHealthy(config);
       assertEquals(patient.exitCode, 0);
     } finally {
       Deno.removeSync(config);
