@@ -35,6 +35,8 @@ import {
   type TrafficReport,
   VOTE_REPORT,
   type VoteReport,
+  WRITE_OBSTACLE,
+  type WriteObstacle,
 } from "./node_reports.ts";
 import {
   CLUSTER_FIELDS,
@@ -170,7 +172,7 @@ export type ExplainResponse = {
   readonly durableIndex: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  readonly isDiskFull: boolean;
+  readonly writeObstacle: WriteObstacle;
   /** The members as it knows them, committed or not. */
   readonly configuration: Configuration;
   readonly isConfigurationCommitted: boolean;
@@ -358,7 +360,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         durableIndex: varint,
         commitIndex: varint,
         lastApplied: varint,
-        isDiskFull: bool,
+        writeObstacle: WRITE_OBSTACLE,
         configuration: CONFIGURATION,
         isConfigurationCommitted: bool,
         oldestWriteIndex: varint,

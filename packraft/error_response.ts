@@ -22,7 +22,7 @@ export type ErrorResponse = {
     | "staleSequence"
     /** The node is on its way out. */
     | "shuttingDown"
-    /** The node's disk is full. Reads go on; writes do when there is room again. */
+    /** The node cannot write: its disk is full, unless `reason` names another obstacle. Reads go on. */
     | "noSpace"
     /** It cannot be done as things stand; the text says why. Nothing is gained by asking again at once. */
     | "notNow"

@@ -131,3 +131,23 @@ export const PACE_REPORT: Schema<PaceReport> = record({
   writeP50Us: varint,
   writeP99Us: varint,
 });
+
+/** What keeps a node from writing to its disk. It waits that out: it promises nothing new, and serves reads. */
+export type WriteObstacle =
+  | "none"
+  /** The disk is full, or a quota is used up. */
+  | "noSpace"
+  /** It may open no more files. */
+  | "noDescriptor"
+  /** A file may not grow. */
+  | "fileTooLarge"
+  /** Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data. */
+  | "displacedFiles";
+/** The form in bytes of {@linkcode WriteObstacle}. */
+export const WRITE_OBSTACLE: Schema<WriteObstacle> = oneOf(
+  "none",
+  "noSpace",
+  "noDescriptor",
+  "fileTooLarge",
+  "displacedFiles",
+);

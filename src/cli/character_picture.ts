@@ -120,8 +120,8 @@ function nodeLines(node: NodePicture, stem: string, part: Part, screen: PictureS
     ...(isWide ? [`${host}:${clientPort}`] : []),
     ...(report.keyCount === null ? [] : [counted(report.keyCount, "key")]),
     sizeOf(report.dataBytes),
-    ...(report.isDiskFull
-      ? ["disk full"]
+    ...(report.writeObstacle !== "none"
+      ? ["cannot write"]
       : report.freeBytes === null || !isWide
       ? []
       : [`${sizeOf(report.freeBytes)} free`]),

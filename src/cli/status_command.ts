@@ -8,6 +8,7 @@ import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
 import { remedyOf, silenceAt } from "../explanation/silence.ts";
+import { OBSTACLE_WORDS } from "../explanation/write_obstacles.ts";
 import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
@@ -131,12 +132,14 @@ function troubleOf(statuses: readonly NodeStatus[], committed: number): string |
   if (stranger !== undefined) return `nodes ${one?.node} and ${stranger.node} belong to different clusters`;
   const members = statuses.filter(({ member }) => member !== null);
   if (members.length === 0) return "no member answers";
-  for (const { node, reachable, role, leader, lastApplied, isDiskFull } of members) {
+  for (const { node, reachable, role, leader, lastApplied, writeObstacle } of members) {
     if (!reachable) return `node ${node} is down`;
     if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
     if (leader === null) return `node ${node} knows no leader`;
     // Such a node applies what it could not store, so it does not seem to lag.
-    if (isDiskFull) return `the disk of node ${node} is full`;
+    if (writeObstacle !== null && writeObstacle !== "none") {
+      return OBSTACLE_WORDS[writeObstacle].trouble(`node ${node}`);
+    }
     const missing = committed - (lastApplied ?? 0);
     if (missing > 0) return `node ${node} lags by ${missing} entries`;
   }

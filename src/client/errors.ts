@@ -117,7 +117,10 @@ export class ClientClosedError extends ClientError {
   override readonly fault = "caller";
 }
 
-/** The disk of the node that was asked is full. Nothing was changed. */
+/**
+ * The node that was asked cannot write. Nothing was changed. Its disk is full, unless `reason` names another obstacle
+ * to a write: "noDescriptor", "fileTooLarge" or "displacedFiles".
+ */
 export class NoSpaceError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
   override readonly name = "NoSpaceError";

@@ -86,6 +86,7 @@ export type {
   VoteRefusal,
   VoteReport,
   Watch,
+  WriteObstacle,
 } from "../../packraft/mod.ts";
 export * from "./store/mod.ts";
 export * from "./deno_kv/mod.ts";

@@ -18,6 +18,8 @@ import {
 interface Trouble {
   readonly kind: "unreachable" | "hopeless" | "unanswered" | "noLeader" | "noSpace" | "refused";
   readonly text: string;
+  /** The word of the node for it, where its code does not say all. */
+  readonly reason?: string;
   readonly atMs: number;
 }
 
@@ -52,9 +54,13 @@ export class Troubles {
           "look what is there before you write again",
       );
     }
-    if (kinds.has("noSpace")) {
+    const blocked = troubles.findLast(([, { kind }]) => kind === "noSpace")?.[1];
+    if (blocked !== undefined) {
       return new NoSpaceError(
-        `the disk is full ${after}: nothing was changed; the leader's log says how to make room`,
+        blocked.reason === undefined
+          ? `the disk is full ${after}: nothing was changed; the leader's log says how to make room`
+          : `the leader cannot write ${after}: nothing was changed; its log says what to do`,
+        blocked.reason,
       );
     }
     if (kinds.has("noLeader")) {
@@ -83,7 +89,9 @@ function troubleOf(attempt: Attempt, atMs: number): Trouble | undefined {
   }
   if (response.type !== "ErrorResponse") return undefined;
   if (response.code === "noLeader") return { kind: "noLeader", text: " knows no leader", atMs };
-  return response.code === "noSpace"
+  const { code, message, reason } = response;
+  if (code !== "noSpace") return { kind: "refused", text: `: ${message}`, atMs };
+  return reason === ""
     ? { kind: "noSpace", text: " has no room", atMs }
-    : { kind: "refused", text: `: ${response.message}`, atMs };
+    : { kind: "noSpace", text: `: ${message}`, reason, atMs };
 }

@@ -69,7 +69,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   outdatedProgram: "error",
   rejoinImpossible: "error",
   runsElsewhere: "error",
-  diskFull: "warn",
+  writeObstacle: "warn",
   forgetful: "warn",
   ignored: "warn",
   notAlone: "warn",

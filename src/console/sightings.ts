@@ -137,7 +137,7 @@ const KEPT: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "snapshotTaken",
   "snapshotInstalled",
   "sendsSnapshot",
-  "diskFull",
+  "writeObstacle",
   "rejoinAsks",
   "rejoined",
   "notRegistered",

@@ -16,6 +16,7 @@ import { explainFollower, explainFollowers, explainMembership } from "./member_e
 import { explainMixed } from "./mixed_explanation.ts";
 import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./waiting_explanation.ts";
+import { obstacleSentence } from "./write_obstacles.ts";
 import { remedyOf } from "./silence.ts";
 
 /** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
@@ -99,15 +100,12 @@ function explainTransfer({ node, transferTo }: NodeReport): string[] {
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {
-  const full = reports.filter(({ isDiskFull }) => isDiskFull).map(({ node, role }) =>
-    role === "leader"
-      ? `the disk of node ${node} is full: it refuses writes until there is room, and serves reads`
-      : `the disk of node ${node} is full: it takes no new entries until there is room`
-  );
-  // Nodes report both in the same way, and a restart would throw away what only their memory has.
-  const orMoved =
-    "a node also calls its disk full if its files were moved or removed: read its log before a restart";
-  return full.length === 0 ? [] : [...full, orMoved];
+  return reports.flatMap(({ node, role, writeObstacle }) => {
+    if (writeObstacle === "none") return [];
+    return role === "leader"
+      ? `${obstacleSentence(node, writeObstacle, "refuses writes")}, and serves reads`
+      : obstacleSentence(node, writeObstacle, "takes no new entries");
+  });
 }
 
 /** What people should see to: each warning once, with the nodes that it is about. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientResponseOf, Configuration } from "../../packraft/mod.ts";
+import type { ClientResponseOf, Configuration, WriteObstacle } from "../../packraft/mod.ts";
 import { ClientError, DraftyClient, type ServerAddress } from "../client/mod.ts";
 import {
   type Asking,
@@ -45,8 +45,8 @@ export interface NodeStatus {
   readonly bytes: number | null;
   /** The free space on the disk of the data directory, in bytes. */
   readonly freeBytes: number | null;
-  /** Whether it cannot write. A limit or a quota can cause that on a disk with free space. */
-  readonly isDiskFull: boolean | null;
+  /** What keeps it from writing, or "none". A quota can cause "noSpace" on a disk with free space. */
+  readonly writeObstacle: WriteObstacle | null;
 }
 
 /** What a node reports about its process, its machine and its data. */
@@ -103,7 +103,7 @@ function statusFrom(
   host: HostReport | undefined,
   configuration: Configuration | undefined,
 ): NodeStatus {
-  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, isDiskFull } = report;
+  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, writeObstacle } = report;
   return {
     node,
     reachable: true,
@@ -124,8 +124,10 @@ function statusFrom(
     uptimeMs: host?.uptimeMs ?? null,
     keys: host === undefined ? null : keyCountOf(host),
     bytes: host?.dataBytes ?? null,
-    freeBytes: host === undefined || (host.freeBytes === 0 && !isDiskFull) ? null : host.freeBytes,
-    isDiskFull,
+    freeBytes: host === undefined || (host.freeBytes === 0 && writeObstacle !== "noSpace")
+      ? null
+      : host.freeBytes,
+    writeObstacle,
   };
 }
 
@@ -161,5 +163,5 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   keys: null,
   bytes: null,
   freeBytes: null,
-  isDiskFull: null,
+  writeObstacle: null,
 };

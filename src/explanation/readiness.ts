@@ -6,16 +6,17 @@
 import type { NodeReport } from "./cluster_reports.ts";
 import { isLong, silentFollowersOf } from "./cluster_view.ts";
 import { duration, reasonText } from "./phrases.ts";
+import { obstacleSentence } from "./write_obstacles.ts";
 
 /** Clients give up after this time by default. A shorter wait may be only a slow disk. */
 const STANDSTILL_MS = 5_000;
 
 /** Why this node cannot serve reads and writes now, in one sentence; undefined if it can. */
 export function unreadinessOf(report: NodeReport): string | undefined {
-  const { node, role, leader, leaderSilentMs, isDiskFull, configuration: { members } } = report;
+  const { node, role, leader, leaderSilentMs, writeObstacle, configuration: { members } } = report;
   if (role === "rejoining") return `node ${node} takes no part yet, since ${reasonText(report)}`;
   if (!members.some(({ id }) => id === node)) return `node ${node} is no member of its cluster`;
-  if (isDiskFull) return `the disk of node ${node} is full: it takes no new entries until there is room`;
+  if (writeObstacle !== "none") return obstacleSentence(node, writeObstacle, "takes no new entries");
   if (role === "leader") {
     return hasMajority(report) ? standstillOf(report) : `node ${node} leads, but hears no majority`;
   }

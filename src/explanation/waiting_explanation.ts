@@ -6,10 +6,11 @@
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, isSilent } from "./cluster_view.ts";
 import { counted, duration, forCount, nodeList, reasonText } from "./phrases.ts";
+import { OBSTACLE_WORDS } from "./write_obstacles.ts";
 
 /** Why the writes of a leader wait; nothing if none waits. */
 export function explainWrites(view: ClusterView, leader: NodeReport): string[] {
-  const { waitingWrites, oldestWriteIndex, oldestWriteMs, commitIndex, lastLogIndex, isDiskFull } = leader;
+  const { waitingWrites, oldestWriteIndex, oldestWriteMs, commitIndex, lastLogIndex, writeObstacle } = leader;
   if (waitingWrites > 0 && oldestWriteIndex > 0) {
     const what = waitingWrites === 1
       ? "1 write waits,"
@@ -19,7 +20,7 @@ export function explainWrites(view: ClusterView, leader: NodeReport): string[] {
       whyEntryWaits(view, leader, oldestWriteIndex),
     ];
   }
-  if (commitIndex >= lastLogIndex || isDiskFull) return [];
+  if (commitIndex >= lastLogIndex || writeObstacle !== "none") return [];
   return [`entry ${commitIndex + 1} is not committed yet: ${whyEntryWaits(view, leader, commitIndex + 1)}`];
 }
 
@@ -57,8 +58,12 @@ function whyLacking(view: ClusterView, leader: NodeReport, lacking: readonly num
   const lagging = others.filter((follower) => !isSilent(follower, leader)).map(({ id }) => id);
   const parts: string[] = [];
   if (lacking.includes(leader.node)) {
-    const why = leader.isDiskFull ? "is full" : `has entries up to ${leader.durableIndex} only`;
-    parts.push(`the disk of node ${leader.node} itself ${why}`);
+    const who = `node ${leader.node} itself`;
+    parts.push(
+      leader.writeObstacle === "none"
+        ? `the disk of ${who} has entries up to ${leader.durableIndex} only`
+        : OBSTACLE_WORDS[leader.writeObstacle].trouble(who),
+    );
   }
   for (const report of rejoining) {
     parts.push(`node ${report.node} takes no part, since ${reasonText(report)}`);

@@ -121,7 +121,11 @@ function familiesOfNode({ clusterId, hostFacts, replica }: NodeInside, report: R
     ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Keys in the store.", itemCount)]),
     gauge("drafty_data_bytes", "Size of all keys and values.", replica.store.approximateBytes),
     gauge("drafty_disk_free_bytes", "Free space on the disk of the data directory.", freeBytes),
-    gauge("drafty_disk_full", "1 while nothing can be written for want of room.", report.isDiskFull ? 1 : 0),
+    gauge(
+      "drafty_disk_full",
+      "1 while nothing can be written, as on a full disk.",
+      report.writeObstacle === "none" ? 0 : 1,
+    ),
   ];
 }
 

@@ -114,7 +114,7 @@ function addressOf(member: Member | undefined, target: Target | undefined) {
 }
 
 function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): NodeDetails {
-  const { isDiskFull, readsUnconfirmed, readsUnapplied } = report;
+  const { writeObstacle, readsUnconfirmed, readsUnapplied } = report;
   return {
     role: report.role,
     roleReason: reasonText(report),
@@ -136,8 +136,8 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
     isOld: isLong(sight.ageMs, report) && sight.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
     keyCount: keyCountOf(host),
     dataBytes: host.dataBytes,
-    freeBytes: host.freeBytes === 0 && !isDiskFull ? null : host.freeBytes,
-    isDiskFull,
+    freeBytes: host.freeBytes === 0 && writeObstacle !== "noSpace" ? null : host.freeBytes,
+    writeObstacle,
     waitingWrites: report.waitingWrites,
     waitingReads: readsUnconfirmed + readsUnapplied,
     traffic: sight.traffic,

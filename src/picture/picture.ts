@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { FollowerReport, RoleName, TrafficReport } from "../../packraft/mod.ts";
+import type { FollowerReport, RoleName, TrafficReport, WriteObstacle } from "../../packraft/mod.ts";
 
 export interface Picture {
   /** When it was made, in ms of a clock that never goes back; and the time of day. */
@@ -71,7 +71,7 @@ export interface NodeDetails {
   readonly dataBytes: number;
   /** The room on its disk; null if unknown. */
   readonly freeBytes: number | null;
-  readonly isDiskFull: boolean;
+  readonly writeObstacle: WriteObstacle;
   readonly waitingWrites: number;
   readonly waitingReads: number;
   /** What it has sent to the others since it started. */

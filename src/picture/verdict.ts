@@ -3,7 +3,9 @@
  *
  * @module
  */
+import type { WriteObstacle } from "../../packraft/mod.ts";
 import { capital, counted, nodeList } from "../explanation/phrases.ts";
+import { OBSTACLE_WORDS } from "../explanation/write_obstacles.ts";
 import type { Deafness, NodePicture, Verdict } from "./picture.ts";
 
 export function verdictOn(
@@ -15,9 +17,9 @@ export function verdictOn(
   const ids = (those: readonly NodePicture[]) => nodeList(those.map(({ node }) => node));
   if (nodes.every(({ report }) => report === null)) return { mood: "down", text: "No node answers" };
   if (leader === 0) return { mood: "down", text: "Nobody leads" };
-  const full = members.filter(({ report }) => report?.isDiskFull === true);
-  if (full.some(({ node }) => node === leader)) {
-    return { mood: "down", text: `The disk of the leader, node ${leader}, is full` };
+  const atLeader = obstacleOf(members.find(({ node }) => node === leader));
+  if (atLeader !== "none") {
+    return { mood: "down", text: capital(OBSTACLE_WORDS[atLeader].trouble(`the leader, node ${leader},`)) };
   }
   const silent = members.filter(({ report }) => report === null);
   if (silent.length > 0) {
@@ -26,7 +28,11 @@ export function verdictOn(
       text: `${capital(ids(silent))} ${silent.length === 1 ? "does" : "do"} not answer`,
     };
   }
-  if (full.length > 0) return { mood: "uneasy", text: `The disk of ${ids(full)} is full` };
+  const obstacle = members.map(obstacleOf).find((one) => one !== "none");
+  if (obstacle !== undefined) {
+    const blocked = members.filter((member) => obstacleOf(member) === obstacle);
+    return { mood: "uneasy", text: capital(OBSTACLE_WORDS[obstacle].trouble(ids(blocked))) };
+  }
   const lost = members.filter(({ report }) => report?.leader !== leader);
   if (lost.length > 0) {
     return {
@@ -46,4 +52,8 @@ export function verdictOn(
   const [deaf] = deafness;
   if (deaf !== undefined) return { mood: "uneasy", text: `Node ${deaf.node} does not hear node ${deaf.to}` };
   return { mood: "well", text: "All is well" };
+}
+
+function obstacleOf(node: NodePicture | undefined): WriteObstacle {
+  return node?.report?.writeObstacle ?? "none";
 }

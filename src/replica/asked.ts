@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientRequest, ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
+import type { ClientRequest, ClientRequestOf, ClientResponse, WriteObstacle } from "../../packraft/mod.ts";
 import type { OwnRequests, OwnWrite, Read, ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
 import type { ApplyPace } from "./apply_pace.ts";
@@ -35,7 +35,7 @@ export interface RequestDesk<Asker> {
   readonly store: ReplicatedState;
   readonly pace: Pick<ApplyPace, "count">;
   readonly clusterId: string;
-  readonly isDiskFull: () => boolean;
+  readonly writeObstacle: () => WriteObstacle;
   readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;
   /** A new number by which the server knows a request. */
   readonly nextToken: () => number;

@@ -1,20 +1,21 @@
 /**
  * Brings what Raft has to keep to the disk, in order.
  *
- * A full disk is the one failure that a node waits out. A batch that found no room stays here, and the node tries it
+ * A node waits out a full disk, and the other obstacles after which nothing was written. A batch that found no room stays here, and the node tries it
  * again. Nothing that depends on it leaves the node meanwhile, because the server is not told that it is durable. So a
  * node without room promises nothing, answers reads as long as it leads, and goes on by itself when there is room.
  *
  * @module
  */
+import type { WriteObstacle } from "../../packraft/mod.ts";
 import type { Persist } from "../raft/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
-import { StorageFullError } from "../storage/errors.ts";
+import { StorageBlockedError } from "../storage/errors.ts";
 import type { ReplicaOutput } from "./surroundings.ts";
 
 type DiskOutput = Pick<ReplicaOutput<unknown>, "tell" | "waitForDisk">;
 
-/** How long a full disk is left alone. */
+/** How long the disk is left alone after an obstacle. */
 const RETRY_MS = 200;
 
 export class DurableBatches {
@@ -22,20 +23,25 @@ export class DurableBatches {
   readonly #output: DiskOutput;
   #waiting: Persist[] = [];
   #retryMs = -Infinity;
-  #isFull = false;
+  #obstacle: WriteObstacle = "none";
 
   constructor(storage: DurableStorage, output: DiskOutput) {
     this.#storage = storage;
     this.#output = output;
   }
 
-  get isFull(): boolean {
-    return this.#isFull;
+  /** What the last attempt met. */
+  get obstacle(): WriteObstacle {
+    return this.#obstacle;
+  }
+
+  get isBlocked(): boolean {
+    return this.#obstacle !== "none";
   }
 
   /** When another attempt is due. */
   get retryMs(): number {
-    return this.#isFull ? this.#retryMs : Infinity;
+    return this.isBlocked ? this.#retryMs : Infinity;
   }
 
   push(persist: Persist): void {
@@ -44,11 +50,11 @@ export class DurableBatches {
 
   /** Remembers that entries up to `commitIndex`, which are durable, are committed: the last thing that a node writes. */
   recordCommit(commitIndex: number): void {
-    if (this.#isFull || commitIndex === 0) return;
+    if (this.isBlocked || commitIndex === 0) return;
     try {
       this.#storage.append({ sequence: 0, hardState: undefined, entries: [], commitIndex });
     } catch (error) {
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
 
@@ -59,10 +65,10 @@ export class DurableBatches {
 
   /**
    * Writes what waits, with one sync for all of it. Returns the sequence up to which all is durable, or undefined if
-   * nothing was written. Throws what the storage throws, except for a full disk.
+   * nothing was written. Throws what the storage throws, except for an obstacle.
    */
   write(nowMs: number): number | undefined {
-    if (this.#waiting.length === 0 || (this.#isFull && nowMs < this.#retryMs)) return undefined;
+    if (this.#waiting.length === 0 || (this.isBlocked && nowMs < this.#retryMs)) return undefined;
     const sequence = this.#append(nowMs);
     if (sequence === undefined) return undefined;
     if (this.#output.waitForDisk === undefined) this.#sync();
@@ -79,19 +85,19 @@ export class DurableBatches {
         this.#storage.append(persist);
         count++;
       }
-      this.#setFull(undefined);
+      this.#meet(undefined);
     } catch (error) {
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
       this.#retryMs = nowMs + RETRY_MS;
-      this.#setFull(error.message);
+      this.#meet(error);
     }
     return this.#waiting.splice(0, count).at(-1)?.sequence;
   }
 
-  #setFull(detail: string | undefined): void {
-    const isFull = detail !== undefined;
-    if (isFull === this.#isFull) return;
-    this.#isFull = isFull;
-    this.#output.tell({ kind: "diskFull", detail });
+  #meet(blocked: StorageBlockedError | undefined): void {
+    const obstacle = blocked?.obstacle ?? "none";
+    if (obstacle === this.#obstacle) return;
+    this.#obstacle = obstacle;
+    this.#output.tell({ kind: "writeObstacle", obstacle, detail: blocked?.message ?? "" });
   }
 }

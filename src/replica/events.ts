@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { WriteObstacle } from "../../packraft/mod.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
 export type ReplicaEvent =
@@ -15,5 +16,5 @@ export type ReplicaEvent =
   | { readonly kind: "logUnreadable"; readonly reason: string }
   /** The snapshot that a follower lacks is damaged. */
   | { readonly kind: "snapshotUnreadable"; readonly reason: string }
-  /** The disk is full, and `detail` says why the node thinks so. Without `detail`, the disk has room again. */
-  | { readonly kind: "diskFull"; readonly detail: string | undefined };
+  /** The node cannot write, and `detail` says why and what to do. With the obstacle "none", it can write again. */
+  | { readonly kind: "writeObstacle"; readonly obstacle: WriteObstacle; readonly detail: string };

@@ -10,6 +10,7 @@ import {
   MAX_REASON_BYTES,
   type Member,
   type VoteReport,
+  type WriteObstacle,
 } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer, RaftView } from "../raft/mod.ts";
@@ -22,7 +23,7 @@ export interface Circumstances {
   readonly machine: string;
   readonly roleReason: string;
   readonly roleSinceMs: number;
-  readonly isDiskFull: boolean;
+  readonly writeObstacle: WriteObstacle;
   readonly warnings: readonly string[];
   /** The oldest write that waits; index 0 if none does. */
   readonly oldestWrite: { readonly index: number; readonly sinceMs: number };
@@ -34,7 +35,7 @@ export function explanationOf(
   circumstances: Circumstances,
 ): ClientResponseOf<"ExplainResponse"> {
   const { nowMs, part, configuration, committedConfiguration } = view;
-  const { machine, roleReason, roleSinceMs, isDiskFull, warnings, oldestWrite, waitingWrites } =
+  const { machine, roleReason, roleSinceMs, writeObstacle, warnings, oldestWrite, waitingWrites } =
     circumstances;
   const sinceMs = (atMs: number) => Math.max(0, Math.round(nowMs - atMs));
   return {
@@ -50,7 +51,7 @@ export function explanationOf(
     durableIndex: view.log.durableIndex,
     commitIndex: view.commitIndex,
     lastApplied: view.lastApplied,
-    isDiskFull,
+    writeObstacle,
     configuration,
     isConfigurationCommitted: configuration.index === committedConfiguration.index,
     oldestWriteIndex: oldestWrite.index,

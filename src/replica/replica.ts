@@ -109,7 +109,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       clusterId: options.clusterId,
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
-      isDiskFull: () => this.#batches.isFull,
+      writeObstacle: () => this.#batches.obstacle,
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       isTurnLong: this.#isTurnLong,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
@@ -170,9 +170,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
 
-  /** Whether nothing can be written for want of room. */
-  get isDiskFull(): boolean {
-    return this.#batches.isFull;
+  /** Whether nothing can be written for now, as on a full disk. */
+  get isBlocked(): boolean {
+    return this.#batches.isBlocked;
   }
 
   /** Whether a batch of the last flush took so long that all sockets and timers should come before the next. */
@@ -192,7 +192,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   work(): void {
     if (!this.#snapshots.isUnderWay) return;
     // A full disk keeps nothing for followers: this snapshot may be the only way to get room.
-    const wantedAfter = this.isDiskFull ? Infinity : this.#raft.wantedAfter;
+    const wantedAfter = this.isBlocked ? Infinity : this.#raft.wantedAfter;
     const taken = this.#snapshots.slice(this.#nowMs, wantedAfter, this.#isTurnLong);
     if (taken !== undefined) this.#raft.step({ kind: "snapshotTaken", index: taken.index });
   }
@@ -307,7 +307,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
 
   /** A leader without room is of little use. */
   #maybeLetAnotherLead(): void {
-    const isFull = this.#batches.isFull || this.#snapshots.isStuck;
+    const isFull = this.#batches.isBlocked || this.#snapshots.isStuck;
     const successor = this.#succession.next(isFull, this.#raft, this.#nowMs);
     if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
   }

@@ -123,7 +123,7 @@ export class Requests<Asker> {
       machine: this.#options.store.machineName,
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
-      isDiskFull: this.#options.isDiskFull(),
+      writeObstacle: this.#options.writeObstacle(),
       warnings: [
         ...this.#options.hostFacts().warnings,
         ...this.#options.snapshotWarnings(),

@@ -13,6 +13,7 @@ import {
   MAX_PUT_BYTES_AT_ONCE,
   pairBytesOf,
   type PutManyRequest,
+  type WriteObstacle,
 } from "../../packraft/mod.ts";
 import { estimateOf, messageOf, type ReplicatedState, type Seen, type WriteResult } from "../machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../raft/mod.ts";
@@ -250,13 +251,18 @@ export function levelIsRising(): ClientResponse {
   return error("busy", "notDone", RETRY_AFTER_MS, message);
 }
 
-export function noSpace(): ClientResponse {
-  return error(
-    "noSpace",
-    "notDone",
-    RETRY_AFTER_MS * 10,
-    "this node has no room to write to its disk: writes are refused until there is, reads go on",
-  );
+const OBSTACLE_MESSAGES = {
+  noSpace: "this node has no room to write to its disk: writes are refused until there is, reads go on",
+  noDescriptor: "this node may open no more files (ulimit -n): writes are refused, reads go on",
+  fileTooLarge: "the files of this node may not grow (ulimit -f): writes are refused, reads go on",
+  displacedFiles: "files of this node were removed, moved or replaced: writes are refused, reads go on",
+} as const;
+
+/** The refusal of a write; undefined if nothing is in its way. */
+export function cannotWrite(obstacle: WriteObstacle): ClientResponse | undefined {
+  if (obstacle === "none") return undefined;
+  const reason = obstacle === "noSpace" ? "" : obstacle;
+  return error("noSpace", "notDone", RETRY_AFTER_MS * 10, OBSTACLE_MESSAGES[obstacle], reason);
 }
 
 /** A snapshot of no entries would stand for nothing. */

@@ -232,9 +232,10 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `cannot read old entries of its log, and sends a snapshot in their place; check its disk: ${event.reason}`;
     case "snapshotUnreadable":
       return `finds its snapshot damaged, and takes another to send; check its disk: ${event.reason}`;
-    case "diskFull":
-      return event.detail === undefined
-        ? "has room to write again, and takes writes"
+    case "writeObstacle":
+      if (event.obstacle === "none") return "can write again, and takes writes";
+      return event.obstacle === "displacedFiles"
+        ? `misses its files, and refuses writes: ${event.detail}`
         : `has no room to write, and refuses writes until there is: ${event.detail}`;
     case "rejoinAsks":
       return `${whyRejoining(event.recall)}; it asks all others, and waits for ${nodeList(event.silent)}`;

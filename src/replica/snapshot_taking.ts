@@ -12,7 +12,7 @@
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { LogPosition } from "../raft/mod.ts";
 import type { DurableStorage, SnapshotInfo, SnapshotWriter } from "../storage/durable_storage.ts";
-import { StorageFullError } from "../storage/errors.ts";
+import { StorageBlockedError } from "../storage/errors.ts";
 
 /** About how much of a snapshot is written and synced at once: a millisecond or two. */
 const SLICE_BYTES = 256 * 1024;
@@ -113,7 +113,7 @@ export class SnapshotTaking {
 
   /** A full disk ends a snapshot; any other failure of the disk ends the node. */
   #giveUp(error: unknown, nowMs: number): string {
-    if (!(error instanceof StorageFullError)) throw error;
+    if (!(error instanceof StorageBlockedError)) throw error;
     this.abort();
     this.#notBeforeMs = nowMs + RETRY_MS;
     return error.message;

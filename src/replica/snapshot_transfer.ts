@@ -14,7 +14,7 @@ import type {
   SnapshotReader,
   SnapshotReceiver,
 } from "../storage/durable_storage.ts";
-import { BadSnapshotError, StorageFullError } from "../storage/errors.ts";
+import { BadSnapshotError, StorageBlockedError } from "../storage/errors.ts";
 import { PAGE_HEADER_BYTES } from "../storage/snapshot_format.ts";
 import { SnapshotDamage } from "../storage/snapshot_reader.ts";
 import type { SnapshotWork } from "./snapshot_work.ts";
@@ -53,7 +53,7 @@ export class SnapshotSending {
     try {
       return this.#read(chunk);
     } catch (error) {
-      if (error instanceof StorageFullError) return undefined;
+      if (error instanceof StorageBlockedError) return undefined;
       const reader = this.#readers.get(chunk.index);
       const info = reader?.info ?? this.#storage.snapshot;
       if (!(error instanceof SnapshotDamage) || info === undefined) throw error;
@@ -186,7 +186,7 @@ export class SnapshotReceiving {
       this.#receiver = this.#refused = undefined;
       return { kind: "installed", info: receiver.info };
     } catch (error) {
-      if (!(error instanceof BadSnapshotError || error instanceof StorageFullError)) throw error;
+      if (!(error instanceof BadSnapshotError || error instanceof StorageBlockedError)) throw error;
       this.abort();
       this.#refused = { index: request.lastIncludedIndex, reason: error.message };
       return { kind: "refused", reason: error.message };

@@ -7,7 +7,7 @@ import type { ClientResponse } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { LogPosition, NodeId } from "../raft/mod.ts";
 import type { DurableStorage, SnapshotInfo } from "../storage/durable_storage.ts";
-import { StorageFullError } from "../storage/errors.ts";
+import { StorageBlockedError } from "../storage/errors.ts";
 import { SnapshotDamage } from "../storage/snapshot_reader.ts";
 import type { ReplicaEvent } from "./events.ts";
 import { nothingYet, snapshotFailed } from "./responses.ts";
@@ -141,7 +141,7 @@ export class SnapshotWork<Asker> {
       this.#options.storage.openSnapshot()?.close();
     } catch (error) {
       if (error instanceof SnapshotDamage) this.replace(snapshot, error.message);
-      else if (!(error instanceof StorageFullError)) throw error;
+      else if (!(error instanceof StorageBlockedError)) throw error;
     }
     return this.isDamaged;
   }

@@ -12,9 +12,9 @@ import { refusalOfCommand } from "./level_gate.ts";
 import { ProposalQueue } from "./proposal_queue.ts";
 import {
   badSession,
+  cannotWrite,
   leadershipLost,
   membersOf,
-  noSpace,
   refusalOfPuts,
   refusedWrite,
   shuttingDown,
@@ -103,7 +103,7 @@ export class WriteRequests<Asker> {
   }
 
   #refusalOf(request: Write): ClientResponse | undefined {
-    const { store, raft, isDiskFull } = this.#desk;
+    const { store, raft, writeObstacle } = this.#desk;
     if (request.type !== "SubmitRequest" && store.ownRequests === undefined) {
       return unknownToMachine(store.machine.name);
     }
@@ -111,7 +111,7 @@ export class WriteRequests<Asker> {
     if (request.answeredUpTo >= request.sequence) return badSession(request);
     return (request.type === "PutManyRequest" ? refusalOfPuts(request) : undefined) ??
       (request.type === "SubmitRequest" ? refusalOfCommand(request.command, store, raft) : undefined) ??
-      (isDiskFull() && raft.isLeader ? noSpace() : undefined);
+      (raft.isLeader ? cannotWrite(writeObstacle()) : undefined);
   }
 
   /**

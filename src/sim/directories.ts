@@ -113,7 +113,7 @@ export class Directories {
       case "backUp": {
         const { isUp, replica } = this.#world.machine(fault.node);
         // A tail that was torn off, by a power cut or by a full disk, hides that the file was changed later.
-        return isUp && replica?.isDiskFull === false;
+        return isUp && replica?.isBlocked === false;
       }
       case "putBack": {
         const backup = this.#backups.get(fault.node);

@@ -112,7 +112,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     super.flush();
     const view = this.view();
     this.#maybeShow(view);
-    if (this.isDiskFull) this.#answers.forgive();
+    if (this.isBlocked) this.#answers.forgive();
     const { durableIndex, lastIndex } = view.log;
     this.#answers.isApplyingFirst = view.role === "follower" &&
       view.lastApplied < Math.min(view.commitIndex, durableIndex) &&

@@ -12,7 +12,7 @@ import type { FileSystem } from "./file_system.ts";
 /**
  * Writes down that the files are where they belong: from then on they are trusted as if they had never been moved.
  *
- * @throws DataDirectoryError, IdentityError, StorageIoError, StorageFullError: nothing has changed
+ * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError: nothing has changed
  */
 export function adoptDirectory(fileSystem: FileSystem, path: string, identity: DirectoryIdentity): void {
   const state = { restore: (pages: Iterable<Uint8Array>) => [...pages].length };

@@ -25,7 +25,7 @@ import type {
   SnapshotReceiver,
   SnapshotWriter,
 } from "./durable_storage.ts";
-import { DataDirectoryError, StorageFullError, StorageIoError } from "./errors.ts";
+import { DataDirectoryError, StorageBlockedError, StorageIoError } from "./errors.ts";
 import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot_files.ts";
@@ -106,7 +106,7 @@ export class DataDirectory implements DurableStorage {
       }
     } catch (error) {
       // There is no node yet that could wait for room.
-      if (error instanceof StorageFullError && error.cause instanceof FileSystemError) {
+      if (error instanceof StorageBlockedError && error.cause instanceof FileSystemError) {
         throw new StorageIoError(error.cause);
       }
       throw directoryErrorOf(error, path);

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { StorageFullError, StorageIoError } from "./errors.ts";
+import { StorageBlockedError, StorageIoError } from "./errors.ts";
 import { type AppendFile, FileSystemError, isShortage } from "./file_system.ts";
 
 export class DiskGuard {
@@ -33,7 +33,7 @@ export class DiskGuard {
   /**
    * Runs file operations which `undo` takes back if there is no room for them.
    *
-   * @throws StorageFullError if they were taken back; StorageIoError for every other failure, also of `undo`
+   * @throws StorageBlockedError if they were taken back; StorageIoError for every other failure, also of `undo`
    */
   attemptOrUndo<Result>(run: () => Result, undo: () => void): Result {
     this.requireUsable();
@@ -48,7 +48,7 @@ export class DiskGuard {
   failUnlessUndone(error: unknown, undo: () => void): Error {
     if (!(error instanceof FileSystemError) || !isShortage(error.code)) return this.fail(error);
     this.attempt(undo);
-    return new StorageFullError(error);
+    return new StorageBlockedError(error);
   }
 
   /** Removes a file that nothing depends on: only a failing disk is an error, all else is tried again some day. */

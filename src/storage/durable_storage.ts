@@ -31,7 +31,7 @@ export interface RestorableState {
   restore(pages: Iterable<Uint8Array>): void;
 }
 
-/** A snapshot that is being taken, page by page. Each method may throw StorageIoError or StorageFullError. */
+/** A snapshot that is being taken, page by page. Each method may throw StorageIoError or StorageBlockedError. */
 export interface SnapshotWriter {
   readonly position: LogPosition;
   /** The bytes written so far. */
@@ -84,7 +84,7 @@ export interface DurableStorage {
   /**
    * Writes a batch, to be made durable by `sync`.
    *
-   * @throws StorageFullError if there is no room: then nothing was appended, and it may be tried again
+   * @throws StorageBlockedError if there is no room: then nothing was appended, and it may be tried again
    * @throws StorageIoError if the disk failed: then nothing can be relied on any more
    */
   append(persist: Persist): void;
@@ -101,7 +101,7 @@ export interface DurableStorage {
   /** Begins the file of a snapshot of the state right after `position`. One at a time. */
   beginSnapshot(position: LogPosition): SnapshotWriter;
   /**
-   * Opens the newest snapshot. Throws StorageFullError while the process may open no more files, and SnapshotDamage if
+   * Opens the newest snapshot. Throws StorageBlockedError while the process may open no more files, and SnapshotDamage if
    * somebody has removed it.
    */
   openSnapshot(): SnapshotReader | undefined;

@@ -5,7 +5,13 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
-import { FileSystemError, type FileSystemErrorCode, isShortage, SHORTAGE_REMEDIES } from "./file_system.ts";
+import {
+  FileSystemError,
+  type FileSystemErrorCode,
+  isShortage,
+  type Shortage,
+  SHORTAGE_REMEDIES,
+} from "./file_system.ts";
 
 export type StorageErrorCode =
   | DirectoryErrorCode
@@ -99,16 +105,22 @@ export class StorageIoError extends StorageError {
 }
 
 /** There is no room, or the files are not in their place. Nothing was written, and the same may be tried again. */
-export class StorageFullError extends StorageError {
-  override readonly name = "StorageFullError";
+export class StorageBlockedError extends StorageError {
+  override readonly name = "StorageBlockedError";
   override readonly code = "noSpace";
   override readonly fault = "machine";
   readonly path: string;
+  readonly obstacle: Shortage | "displacedFiles";
 
-  constructor(cause: FileSystemError, advice?: string) {
-    const remedy = SHORTAGE_REMEDIES[isShortage(cause.code) ? cause.code : "noSpace"];
-    super(`${cause.message}: ${advice ?? `${remedy}: writes go on as soon as there is room`}`, { cause });
+  constructor(cause: FileSystemError) {
+    const obstacle = isShortage(cause.code) ? cause.code : "displacedFiles";
+    const advice = obstacle === "displacedFiles"
+      ? "if it was moved, move it back; else restart the node, but first export its data unless other nodes have it " +
+        "on their disks"
+      : `${SHORTAGE_REMEDIES[obstacle]}: writes go on as soon as there is room`;
+    super(`${cause.message}: ${advice}`, { cause });
     this.path = cause.path;
+    this.obstacle = obstacle;
   }
 }
 
@@ -116,11 +128,9 @@ export class StorageFullError extends StorageError {
  * Somebody has taken a file away from under the running node. That is waited out like a full disk, and does not end the
  * node: its memory may hold the last copy of the data.
  */
-export function displacedError(path: string, what: string): StorageFullError {
-  return new StorageFullError(
+export function displacedError(path: string, what: string): StorageBlockedError {
+  return new StorageBlockedError(
     new FileSystemError("notFound", "write", path, `it was ${what} while the node ran`),
-    "if it was moved, move it back; else restart the node, but first export its data unless other nodes have it " +
-      "on their disks",
   );
 }
 

@@ -28,7 +28,7 @@ export class FileWatch {
     this.#watched = watched;
   }
 
-  /** @throws StorageFullError if the segment is not under its name, or the lock file is another one */
+  /** @throws StorageBlockedError if the segment is not under its name, or the lock file is another one */
   requireInPlace(segment: AppendFile): void {
     const { fileSystem, guard } = this.#watched;
     const nowMs = fileSystem.nowMs();
@@ -44,7 +44,7 @@ export class FileWatch {
   }
 }
 
-/** @throws StorageFullError if the lock file is another one */
+/** @throws StorageBlockedError if the lock file is another one */
 export function requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): void {
   if (sees(guard, () => lock.isReplaced())) {
     throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");

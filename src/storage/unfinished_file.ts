@@ -6,7 +6,7 @@
  * @module
  */
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
-import { displacedError, StorageFullError } from "./errors.ts";
+import { displacedError, StorageBlockedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
 import { requireOwnLock } from "./file_watch.ts";
 
@@ -18,7 +18,7 @@ export interface FilePlace {
   readonly lock: Pick<DirectoryLock, "isReplaced">;
 }
 
-/** Each method throws StorageFullError where there is no room or no place: then the file can only be discarded. */
+/** Each method throws StorageBlockedError where there is no room or no place: then the file can only be discarded. */
 export class UnfinishedFile {
   readonly #place: FilePlace;
   readonly #finalPath: string;
@@ -26,7 +26,7 @@ export class UnfinishedFile {
   readonly path: string;
   #isOpen = true;
   /** There was no room for a part of it. */
-  #full: StorageFullError | undefined;
+  #full: StorageBlockedError | undefined;
 
   /** @param suffix what the name ends with until it is final */
   constructor(place: FilePlace, name: string, suffix = ".tmp") {
@@ -85,7 +85,7 @@ export class UnfinishedFile {
       const error = cause instanceof FileSystemError && cause.code === "notFound"
         ? displacedError(this.#place.directory, "removed, moved or changed")
         : this.#place.guard.failUnlessUndone(cause, () => {});
-      if (error instanceof StorageFullError) this.#full = error;
+      if (error instanceof StorageBlockedError) this.#full = error;
       throw error;
     }
   }

@@ -15,7 +15,7 @@ import type { HardState, LogPosition, Persist } from "../raft/types.ts";
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import type { EntriesRead } from "./durable_storage.ts";
 import { EntryPlaces } from "./entry_places.ts";
-import { StorageFullError } from "./errors.ts";
+import { StorageBlockedError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
 import { FileWatch } from "./file_watch.ts";
@@ -145,7 +145,7 @@ export class WriteAheadLog {
    * Writes a batch: the hard state, then the entries. It is durable after {@linkcode WriteAheadLog.sync}.
    *
    * @throws RangeError for an entry that leaves a gap (nothing was written)
-   * @throws StorageFullError if there is no room or no place for it: nothing was written, and it may be tried again
+   * @throws StorageBlockedError if there is no room or no place for it: nothing was written, and it may be tried again
    * @throws StorageIoError if the write failed, now or before
    */
   append(persist: Persist): void {
@@ -194,7 +194,7 @@ export class WriteAheadLog {
       this.#writeBatch({ hardState: undefined, entries: [] });
       this.sync();
     } catch (error) {
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
 
@@ -268,7 +268,7 @@ export class WriteAheadLog {
       if (!this.#settings.guard.hasFailed) this.seal();
     } catch (error) {
       // Without the witness the log is as whole as with it.
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
     } finally {
       this.#isClosed = true;
       this.#current?.file.close();
@@ -335,11 +335,11 @@ export class WriteAheadLog {
     try {
       this.#beginSegment(this.#hardState);
     } catch (error) {
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
 
-  /** Goes on in a new segment, which begins with `hardState`. @throws StorageFullError: then nothing has changed */
+  /** Goes on in a new segment, which begins with `hardState`. @throws StorageBlockedError: then nothing has changed */
   #beginSegment(hardState: HardState): void {
     this.sync();
     const { fileSystem, guard, owner } = this.#settings;

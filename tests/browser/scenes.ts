@@ -81,7 +81,10 @@ export const SCENES: readonly Scene[] = [
     name: "full-disk",
     verdict: "The disk of the leader, node 1, is full",
     answers: (second) => [
-      seen(leader({ ...AT_END, isDiskFull: true, followers: [upToDate(2), upToDate(3)] }), second, [2, 3]),
+      seen(leader({ ...AT_END, writeObstacle: "noSpace", followers: [upToDate(2), upToDate(3)] }), second, [
+        2,
+        3,
+      ]),
       seen(report(2, AT_END), second, [1]),
       seen(report(3, AT_END), second, [1]),
     ],

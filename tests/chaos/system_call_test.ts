@@ -154,7 +154,7 @@ testOnProcesses("a node on a full file system goes on by itself once there is sp
   }
   acknowledged.push(await put(client, "without room on node 3"));
   await full.resize(TMPFS_BYTES * 64);
-  await eventually("node 3 to have room", 5_000, () => node.countLogged(/has room to write again/) === 1);
+  await eventually("node 3 to have room", 5_000, () => node.countLogged(/can write again/) === 1);
   acknowledged.push(await put(client, "there is space again"));
   const applied = await cluster.waitForEqualApplied();
   assertEquals(await cluster.terminateAll(), [0, 0, 0]);

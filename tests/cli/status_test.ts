@@ -137,7 +137,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: 2,
     bytes: 300,
     free_bytes: 41_000_000_000,
-    is_disk_full: false,
+    write_obstacle: "none",
   });
   assertEquals(second, {
     node: 2,
@@ -160,7 +160,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
     keys: null,
     bytes: null,
     free_bytes: null,
-    is_disk_full: null,
+    write_obstacle: null,
   });
   assertEquals([third.member, seventh.member, seventh.leader], ["learner", null, null]);
 });
@@ -234,7 +234,7 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
 });
 
 statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
-  first.handler = (request) => answerOf(request, leader({ isDiskFull: true }));
+  first.handler = (request) => answerOf(request, leader({ writeObstacle: "noSpace" }));
   const { exitCode, err } = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
   assertEquals([exitCode, err], [
     8,

@@ -2,7 +2,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/caller.ts";
 import { eventPlatformOf } from "../../src/client/event_platform.ts";
-import type { ByteStream } from "../../src/client/mod.ts";
+import { type ByteStream, NoSpaceError } from "../../src/client/mod.ts";
 import { errorResponse } from "./fake_server.ts";
 import { FakeTime } from "./fake_time.ts";
 
@@ -90,6 +90,16 @@ Deno.test("Caller that is cut short by the end of the time says what it knows fr
   for (let ms = 0; ms < 1_100; ms++) await node.pass(1);
   await Promise.all([scout, other]);
   assertEquals(unanswered, ["GetRequest", "PingRequest"]); // one attempt; then a look whether the connection is dead
+  caller.close();
+});
+
+Deno.test("Caller calls no disk full if the node names another obstacle", async () => {
+  const node = new FakeNode();
+  node.respond = () => errorResponse("noSpace", { reason: "displacedFiles" });
+  const caller = node.caller(500);
+  const refused = assertRejects(() => call(caller, PUT), NoSpaceError, "the leader cannot write after 0.5 s");
+  for (let ms = 0; ms < 600; ms++) await node.pass(1);
+  assertEquals((await refused).reason, "displacedFiles");
   caller.close();
 });
 

@@ -70,7 +70,7 @@ Deno.test("the newest events are kept, and none that comes with every write", ()
 
 Deno.test("a long sentence is cut between two characters, so that it can be sent", () => {
   const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
-  sightings.happened({ kind: "diskFull", detail: "č".repeat(500) });
+  sightings.happened({ kind: "writeObstacle", obstacle: "noSpace", detail: "č".repeat(500) });
   const [event] = sightings.report(VIEW).events;
   assertEquals(event?.text.endsWith("čč"), true);
   assertEquals(new TextEncoder().encode(event?.text).length <= 256, true);

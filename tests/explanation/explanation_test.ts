@@ -148,11 +148,28 @@ explains("reads that wait", [
   "Nodes 2 and 3 follow and have everything up to entry 57.",
 ]);
 
-explains("full disks", [leader({ isDiskFull: true }), report(2), report(3, { isDiskFull: true })], [
+explains("what else keeps nodes from writing", [
+  leader({ writeObstacle: "displacedFiles" }),
+  report(2, { writeObstacle: "noDescriptor" }),
+  report(3, { writeObstacle: "fileTooLarge" }),
+], [
+  LEADS,
+  "Files of node 1 were removed, moved or replaced: it refuses writes until they are back (read its log before a " +
+  "restart), and serves reads.",
+  "Node 2 may open no more files: it takes no new entries until files are closed or the limit is raised (ulimit -n).",
+  "The files of node 3 may not grow: it takes no new entries until the limit is raised (ulimit -f).",
+  "Nodes 2 and 3 follow and have everything up to entry 57.",
+  "Nothing waits.",
+]);
+
+explains("full disks", [
+  leader({ writeObstacle: "noSpace" }),
+  report(2),
+  report(3, { writeObstacle: "noSpace" }),
+], [
   LEADS,
   "The disk of node 1 is full: it refuses writes until there is room, and serves reads.",
   "The disk of node 3 is full: it takes no new entries until there is room.",
-  "A node also calls its disk full if its files were moved or removed: read its log before a restart.",
   "Nodes 2 and 3 follow and have everything up to entry 57.",
   "Nothing waits.",
 ]);

@@ -46,7 +46,7 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     durableIndex: 57,
     commitIndex: 57,
     lastApplied: 57,
-    isDiskFull: false,
+    writeObstacle: "none",
     configuration: voters(3),
     isConfigurationCommitted: true,
     oldestWriteIndex: 0,

@@ -23,7 +23,7 @@ Deno.test("a node that is not ready says why in one sentence", () => {
   const silent = [2, 3].map((id) => follower(id, { silentMs: 2_000 }));
   assertEquals(unreadinessOf(leader({ followers: silent })), "node 1 leads, but hears no majority");
   assertEquals(
-    unreadinessOf(report(3, { isDiskFull: true })),
+    unreadinessOf(report(3, { writeObstacle: "noSpace" })),
     "the disk of node 3 is full: it takes no new entries until there is room",
   );
   assertEquals(

@@ -38,7 +38,7 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
     needs_version: null,
     keys: 1,
     bytes: 11,
-    is_disk_full: false,
+    write_obstacle: "none",
   });
 });
 

@@ -69,8 +69,20 @@ Deno.test("without a leader, or with a full disk under it, no writes are taken: 
   const waiting = [1, 2, 3].map((node) => answer(report(node, { leader: 0 })));
   assertEquals(picture(waiting).verdict, { mood: "down", text: "Nobody leads" });
   assertEquals(picture([]).verdict, { mood: "down", text: "No node answers" });
-  const full = [answer(leader({ isDiskFull: true })), answer(report(2)), answer(report(3))];
+  const full = [answer(leader({ writeObstacle: "noSpace" })), answer(report(2)), answer(report(3))];
   assertEquals(picture(full).verdict, { mood: "down", text: "The disk of the leader, node 1, is full" });
+});
+
+Deno.test("the verdict does not give one node's obstacle to another", () => {
+  const nodes = [
+    leader(),
+    report(2, { writeObstacle: "displacedFiles" }),
+    report(3, { writeObstacle: "noSpace" }),
+  ];
+  assertEquals(picture(nodes.map((node) => answer(node))).verdict, {
+    mood: "uneasy",
+    text: "Files of node 2 were removed, moved or replaced",
+  });
 });
 
 Deno.test("what happened is one list, with the newest first and what all nodes say once", () => {

@@ -10,7 +10,7 @@ const VOTERS = [1, 2, 3];
 const CIRCUMSTANCES = {
   machine: "key-value",
   roleSinceMs: 0,
-  isDiskFull: false,
+  writeObstacle: "none" as const,
   warnings: [],
   oldestWrite: { index: 0, sinceMs: 0 },
   waitingWrites: 0,
@@ -37,7 +37,7 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     durableIndex: 0,
     commitIndex: 0,
     lastApplied: 0,
-    isDiskFull: false,
+    writeObstacle: "none",
     configuration: configurationOf(VOTERS),
     isConfigurationCommitted: true,
     oldestWriteIndex: 0,

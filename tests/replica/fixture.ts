@@ -6,7 +6,7 @@
 import { allSinglesOf, type ClientResponse, type PeerMessage, type ReadMode } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import { type NewsStream, Replica, type ReplicaEvent, type ReplicaRequest } from "../../src/replica/mod.ts";
-import { StorageFullError } from "../../src/storage/errors.ts";
+import { displacedError, StorageBlockedError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 import { acknowledgement, passTime, raftOptionsOf, votesFor } from "./options.ts";
@@ -22,6 +22,7 @@ export class Fixture {
   readonly replica: Replica<string, Store>;
   diskFails = false;
   diskIsFull = false;
+  filesAreGone = false;
   /** What can wait is left to the next call. */
   isTurnLong = false;
   /** How long the state machine seems to take. */
@@ -36,8 +37,9 @@ export class Fixture {
     const storage = forgetfulStorage({
       append: (persist) => {
         if (this.diskIsFull) {
-          throw new StorageFullError(new FileSystemError("noSpace", "append", "/log", "disk full"));
+          throw new StorageBlockedError(new FileSystemError("noSpace", "append", "/log", "disk full"));
         }
+        if (this.filesAreGone) throw displacedError("/log", "removed");
         this.did.push(`append ${allSinglesOf(persist.entries).map((entry) => entry.index).join(",")}`);
       },
       sync: () => {

@@ -138,6 +138,23 @@ Deno.test("docs/protocol.md lists the refusals that there are, each with its out
   assertEquals(documented, [...new Set(OCCASIONS.map(([refusal]) => refusal)), ...ofPort]);
 });
 
+Deno.test("a refusal names the obstacle that the disk has now, and calls files that are gone no full disk", () => {
+  const fixture = led();
+  const reasonOf = (sequence: number) => {
+    const answer = fixture.ask("asked", write(sequence, 0));
+    return answer?.type === "ErrorResponse" ? `${answer.code} ${answer.reason}` : "not refused";
+  };
+  fixture.filesAreGone = true;
+  fixture.ask("it finds out too late to refuse", write(1, 0));
+  assertEquals(reasonOf(2), "noSpace displacedFiles");
+  fixture.filesAreGone = false;
+  fixture.diskIsFull = true;
+  fixture.standStill(200);
+  assertEquals(reasonOf(2), "noSpace ");
+  const told = fixture.events.flatMap((event) => event.kind === "writeObstacle" ? [event.obstacle] : []);
+  assertEquals(told, ["displacedFiles", "noSpace"]);
+});
+
 // ----------------------------------------------------------------------------- the numbers of writes
 
 Deno.test("a write whose answeredUpTo is not below its sequence is refused by any node, and nothing is done", () => {

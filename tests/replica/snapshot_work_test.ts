@@ -3,7 +3,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../../src/machine/mod.ts";
 import { SnapshotWork } from "../../src/replica/snapshot_work.ts";
-import { StorageFullError } from "../../src/storage/errors.ts";
+import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 
@@ -16,7 +16,7 @@ Deno.test("a snapshot that is known to be damaged is not given as the answer, an
       ...forgetfulStorage(),
       snapshot,
       beginSnapshot() {
-        throw new StorageFullError(
+        throw new StorageBlockedError(
           new FileSystemError("noSpace", "open", "/data", "No space left on device"),
         );
       },

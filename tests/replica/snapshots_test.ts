@@ -194,7 +194,7 @@ Deno.test("without room writes are refused, what was under way waits, and all go
   node.wait(250);
   assertEquals(node.answers.get("put 2"), [{ type: "PutResponse", index: 3 }]);
   assertEquals(node.put("k", "4")?.type, "PutResponse");
-  assertEquals(node.told.filter((kind) => kind === "diskFull").length, 2);
+  assertEquals(node.told.filter((kind) => kind === "writeObstacle").length, 2);
   node.restart();
   node.wait(1);
   assertEquals(node.get("k"), "4");

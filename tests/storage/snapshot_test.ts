@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
-import { BadSnapshotError, StorageFullError, StorageIoError } from "../../src/storage/errors.ts";
+import { BadSnapshotError, StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { PageCheck } from "../../src/storage/page_check.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
@@ -331,7 +331,7 @@ Deno.test("disk-full: a snapshot that does not fit is refused, its file goes, an
         run();
         isDone = true;
       } catch (error) {
-        assert(error instanceof StorageFullError, String(error));
+        assert(error instanceof StorageBlockedError, String(error));
         assertEquals([disk.list("d"), storage.snapshot], [before, older]);
       }
       disk.capacityBytes = Infinity;
@@ -360,7 +360,7 @@ Deno.test("disk-full: an unfinished file that could not be removed is not in the
   disk.beforeOperation = (operation, path) => {
     if (operation !== "create") throw new FileSystemError("noSpace", operation, path, "No space left");
   };
-  for (const attempt of [...attempts, ...attempts]) assertThrows(attempt, StorageFullError);
+  for (const attempt of [...attempts, ...attempts]) assertThrows(attempt, StorageBlockedError);
   disk.beforeOperation = undefined;
   for (const attempt of attempts) attempt();
   assertEquals(disk.paths().filter((path) => path.endsWith(".tmp")), []);

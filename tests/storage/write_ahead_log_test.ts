@@ -3,7 +3,7 @@ import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/ass
 import type { Persist } from "../../src/raft/types.ts";
 import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import type { DataDirectory } from "../../src/storage/data_directory.ts";
-import { StorageFullError, StorageIoError } from "../../src/storage/errors.ts";
+import { StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import {
   after,
@@ -323,7 +323,7 @@ Deno.test("disk-full: a batch that does not fit is taken back, and the log goes 
     disk.capacityBytes = usedBytes + room;
     const error = assertThrows(
       () => storage.append(batch),
-      StorageFullError,
+      StorageBlockedError,
       "No space left on device: free some",
     );
     assertEquals(error.code, "noSpace");
@@ -358,7 +358,7 @@ Deno.test("disk-full: no room at any operation, then room again, loses nothing a
           appendAndSync(storage, batch);
           isDone = true;
         } catch (error) {
-          assert(error instanceof StorageFullError, String(error));
+          assert(error instanceof StorageBlockedError, String(error));
           refused++;
           disk.capacityBytes += 150;
         }
@@ -368,7 +368,7 @@ Deno.test("disk-full: no room at any operation, then room again, loses nothing a
         try {
           takeSnapshot(storage, remembered, index - 1);
         } catch (error) {
-          assert(error instanceof StorageFullError, String(error));
+          assert(error instanceof StorageBlockedError, String(error));
           break;
         }
       }

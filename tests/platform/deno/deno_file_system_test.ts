@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from "@std/assert";
 import { DenoFileSystem } from "../../../src/platform/deno/deno_file_system.ts";
-import { DataDirectoryError, StorageError, StorageFullError } from "../../../src/storage/errors.ts";
+import { DataDirectoryError, StorageBlockedError, StorageError } from "../../../src/storage/errors.ts";
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { segmentName } from "../../../src/storage/segment_format.ts";
 import { eventually } from "../../chaos/waiting.ts";
@@ -272,7 +272,7 @@ test("wherever descriptors run out while a segment or a snapshot is begun, the l
       appendAndSync(storage, persist(undefined, entry(2, 1, 2_000)));
       takeSnapshot(storage, { ...NOTHING, log: [entry(1, 1, 2_000)] }, 1);
     } catch (error) {
-      if (!(error instanceof StorageFullError)) throw error;
+      if (!(error instanceof StorageBlockedError)) throw error;
       assertMatch(error.message, /Too many open files: raise the limit for open files/);
     } finally {
       Deno.openSync = openSync;
@@ -312,7 +312,7 @@ test("disk-full: a full device is told as such, and nothing is lost by it", (tem
   isFull = true;
   const error = assertThrows(
     () => storage.append(persist({ currentTerm: 1, votedFor: 1 })),
-    StorageFullError,
+    StorageBlockedError,
   );
   assertEquals(error.code, "noSpace");
   assertMatch(error.message, /No space left on device: free some space/);

@@ -3,7 +3,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { DenoFileSystem } from "../../../src/platform/deno/deno_file_system.ts";
 import { adoptDirectory } from "../../../src/storage/adoption.ts";
 import type { DataDirectory } from "../../../src/storage/data_directory.ts";
-import { StorageFullError } from "../../../src/storage/errors.ts";
+import { StorageBlockedError } from "../../../src/storage/errors.ts";
 import { LOOK_EVERY_MS } from "../../../src/storage/file_watch.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/segment_format.ts";
@@ -68,7 +68,7 @@ for (const [what, happen] of Object.entries(MISHAPS)) {
     happen(segment, path);
     assertThrows(
       () => storage.append(SECOND),
-      StorageFullError,
+      StorageBlockedError,
       `${segment}: it was removed, moved or changed`,
     );
   });
@@ -76,8 +76,8 @@ for (const [what, happen] of Object.entries(MISHAPS)) {
 
 test("a directory that was moved takes no batch and no snapshot, until it is back", (storage, path) => {
   Deno.renameSync(path, `${path}.away`);
-  assertThrows(() => storage.append(SECOND), StorageFullError, "move it back");
-  assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 }), StorageFullError, "move it back");
+  assertThrows(() => storage.append(SECOND), StorageBlockedError, "move it back");
+  assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 }), StorageBlockedError, "move it back");
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, SECOND);
   const { recall, lastIndex } = inspectDirectory(new DenoFileSystem(), path, new PagesState());
@@ -92,7 +92,7 @@ test(
     adoptDirectory(new DenoFileSystem(), path, IDENTITY);
     clock.timeMs += LOOK_EVERY_MS;
     const third = persist(undefined, entry(3, 1));
-    assertThrows(() => storage.append(third), StorageFullError, `${path}/lock: it was replaced`);
+    assertThrows(() => storage.append(third), StorageBlockedError, `${path}/lock: it was replaced`);
   },
 );
 
@@ -105,7 +105,7 @@ test(
     appendAndSync(storage, persist(undefined, entry(3, 1)));
     clock.timeMs -= 3_600_000;
     for (let tries = 0; tries < 2; tries++) {
-      assertThrows(() => storage.append(persist(undefined, entry(4, 1))), StorageFullError);
+      assertThrows(() => storage.append(persist(undefined, entry(4, 1))), StorageBlockedError);
     }
   },
 );
@@ -129,9 +129,9 @@ for (const [what, begin] of Object.entries(NEW_FILES)) {
     (storage, path) => {
       const file = begin(storage);
       Deno.renameSync(path, `${path}.away`);
-      assertThrows(() => file.finish(), StorageFullError, "move it back");
+      assertThrows(() => file.finish(), StorageBlockedError, "move it back");
       file.abort();
-      assertThrows(() => begin(storage), StorageFullError, "move it back");
+      assertThrows(() => begin(storage), StorageBlockedError, "move it back");
       Deno.renameSync(`${path}.away`, path);
       begin(storage).finish();
       appendAndSync(storage, SECOND);
@@ -143,7 +143,7 @@ test("a segment that is due between two looks waits for its directory", (storage
   appendAndSync(storage, persist(undefined, entry(2, 1, 5_000)));
   const third = persist(undefined, entry(3, 1));
   Deno.renameSync(path, `${path}.away`);
-  assertThrows(() => storage.append(third), StorageFullError, "move it back");
+  assertThrows(() => storage.append(third), StorageBlockedError, "move it back");
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, third);
 });
@@ -156,9 +156,9 @@ for (const [what, begin] of Object.entries(NEW_FILES)) {
     for (const { name } of Deno.readDirSync(`${path}.away`)) {
       Deno.copyFileSync(`${path}.away/${name}`, `${path}/${name}`);
     }
-    assertThrows(() => file.finish(), StorageFullError, `${path}/lock: it was replaced`);
+    assertThrows(() => file.finish(), StorageBlockedError, `${path}/lock: it was replaced`);
     file.abort();
-    assertThrows(() => begin(storage), StorageFullError, `${path}/lock: it was replaced`);
+    assertThrows(() => begin(storage), StorageBlockedError, `${path}/lock: it was replaced`);
     assertEquals(new DenoFileSystem().list(path), ["lock", segmentName(1)]);
   });
 }

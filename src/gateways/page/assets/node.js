@@ -57,7 +57,8 @@ function row(node, part, leader) {
       [
         report.keyCount === null ? "" : `${count(report.keyCount)} keys`,
         size(report.dataBytes),
-        report.freeBytes === null ? "" : report.isDiskFull ? "disk full" : `${size(report.freeBytes)} free`,
+        report.writeObstacle === "none" ? "" : "cannot write",
+        report.freeBytes === null ? "" : `${size(report.freeBytes)} free`,
         `up ${duration(report.uptimeMs)}`,
         `version ${report.version}`,
       ].filter((text) => text !== "").join(" · "),

@@ -83,7 +83,8 @@ function disc(node, { x, y }, count) {
     h("text", { class: "number", y: r * 0.3, "font-size": r * 0.9 }, node.node),
     h("text", { class: "role", y: words.role }, role),
     count <= 7 && h("text", { class: "address", y: words.address }, address),
-    node.report?.isDiskFull && h("text", { class: "alarm", y: isAbove ? r + 26 : -r - 16 }, "disk full"),
+    (node.report?.writeObstacle ?? "none") !== "none" &&
+      h("text", { class: "alarm", y: isAbove ? r + 26 : -r - 16 }, "cannot write"),
   );
 }
 
