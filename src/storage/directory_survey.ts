@@ -106,6 +106,7 @@ export function checkOwner(
         "use the build that wrote it",
     );
   }
+  refuseMixedFiles(files);
   for (const { path, header } of files) {
     if (header === undefined) continue;
     if (header.owner.clusterId !== clusterId) {
@@ -128,6 +129,21 @@ export function checkOwner(
       );
     }
   }
+}
+
+/** No node starts with such a directory. And with another one in its place, the node would lack what this one holds. */
+function refuseMixedFiles(files: readonly (SegmentFile | SnapshotFile)[]): void {
+  const [first, ...others] = files.flatMap(({ path, header }) =>
+    header === undefined
+      ? []
+      : { path, whose: `node ${header.owner.node} of cluster "${header.owner.clusterId}"` }
+  );
+  const other = others.find(({ whose }) => whose !== first?.whose);
+  if (first === undefined || other === undefined) return;
+  throw new IdentityError(
+    `${other.path}: belongs to ${other.whose}, and ${first.path} to ${first.whose}: ` +
+      "move away the files that were copied here, and keep the others; a node uses only files that it wrote itself",
+  );
 }
 
 /**

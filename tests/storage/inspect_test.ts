@@ -1,7 +1,8 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { copyDirectory } from "../../src/sim/disk_copies.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { DataDirectoryError } from "../../src/storage/errors.ts";
+import { DataDirectory } from "../../src/storage/data_directory.ts";
+import { DataDirectoryError, IdentityError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot_format.ts";
@@ -9,9 +10,11 @@ import {
   after,
   appendAndSync,
   entry,
+  IDENTITY,
   makeDisk,
   NOTHING,
   open,
+  PagesState,
   persist,
   takeSnapshot,
 } from "./log_fixture.ts";
@@ -160,4 +163,39 @@ Deno.test("inspectDirectory() takes a lock file whose sector a power loss has no
 Deno.test("inspectDirectory() refuses what is no directory", () => {
   const error = assertThrows(() => inspectDirectory(makeDisk(), "d"), DataDirectoryError);
   assertMatch(error.message, /data directory d is not there: name the directory of one node/);
+});
+
+/** Puts the snapshot of entry 20 of another directory into "d". */
+function addStraySnapshot(disk: SimDisk, identity = IDENTITY): string {
+  const options = { drawId: () => new Uint8Array(16).fill(0xee) };
+  const other = DataDirectory.open(disk, "other", identity, options, new PagesState());
+  const batch = persist(
+    { currentTerm: 1, votedFor: 1 },
+    ...Array.from({ length: 20 }, (_, at) => entry(at + 1, 1, 10)),
+  );
+  appendAndSync(other, batch);
+  takeSnapshot(other, after(NOTHING, batch), 20);
+  other.close();
+  const file = disk.openAppend(`d/${snapshotName(20)}`, { create: true });
+  file.append(disk.read(`other/${snapshotName(20)}`));
+  file.close();
+  return file.path;
+}
+
+Deno.test("a snapshot of another node or cluster is to be moved away, and the directory is to be kept", () => {
+  for (const identity of [{ ...IDENTITY, node: 1 }, { ...IDENTITY, clusterId: "shop" }]) {
+    const disk = make();
+    const stray = addStraySnapshot(disk, identity);
+    for (const read of [() => inspectDirectory(disk, "d"), () => open(disk)]) {
+      const { message, code } = assertThrows(
+        read,
+        IdentityError,
+        `${stray}: belongs to node ${identity.node} of cluster "${identity.clusterId}", and d/log-`,
+      );
+      assertMatch(message, /to node 2 of cluster "test-cluster": move away the files that were copied here/);
+      assertEquals(code, "foreignDirectory");
+    }
+    disk.remove(stray);
+    assertEquals(inspectDirectory(disk, "d").recall, "whole");
+  }
 });
