@@ -166,7 +166,12 @@ function cut(bytes: Uint8Array): string {
 }
 
 function noteOfUse(use: InspectedSegment["use"]): string {
-  return { used: "", notNeeded: " (not needed any more)", damaged: " (cannot be relied on)" }[use];
+  return {
+    used: "",
+    notNeeded: " (not needed any more)",
+    spare: " (keep it: the newest snapshot cannot be used)",
+    damaged: " (cannot be relied on)",
+  }[use];
 }
 
 // -------------------------------------------------------------------------------------- for programs

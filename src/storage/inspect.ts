@@ -19,8 +19,8 @@ import { decodeLockText, LOCK_FILE_NAME, type LockNote, NO_NOTE } from "./lock_f
 import { decodeRecord, type RecordContent } from "./log_content.ts";
 import { SegmentReader } from "./segment_reader.ts";
 
-/** What a start would make of a file. */
-export type FileUse = "used" | "notNeeded" | "damaged";
+/** What a start would make of a file. A `spare` one would not be needed, if the newest snapshot could be used. */
+export type FileUse = "used" | "notNeeded" | "spare" | "damaged";
 
 export interface InspectedSegment {
   readonly path: string;
@@ -135,13 +135,16 @@ export function inspectDirectory(
   const note = lockNoteOf(fileSystem, path);
   const copied = whyCopied(fileSystem, survey, lockIdentityOf(fileSystem, path), log, note);
   const missingSegment = missingSegmentOf(survey.segments, note.lastSegment);
-  const segments = inspectSegments(path, survey, newest?.index ?? 0);
-  const damage = allDamage(fileSystem, survey, segments, firstDamage, log);
+  const chained = inspectSegments(path, survey, newest?.index ?? 0);
+  const damage = allDamage(fileSystem, survey, chained, firstDamage, log);
+  // What a damaged or a stray snapshot seems to replace may be the only copy. Nobody must be told that it can go.
+  const replaced: FileUse = restored.damage === undefined ? "notNeeded" : "spare";
+  const segments = chained.map((one) => one.use === "notNeeded" ? { ...one, use: replaced } : one);
   const isUsed = (file: { readonly use: FileUse }) => file.use !== "notNeeded";
   const snapshots = survey.snapshots.map((file): InspectedSnapshot => ({
     path: file.path,
     bytes: file.sizeBytes,
-    use: file !== newest ? "notNeeded" : restored.damage === undefined ? "used" : "damaged",
+    use: file !== newest ? replaced : restored.damage === undefined ? "used" : "damaged",
     index: file.index,
     info: file === newest ? restored.info : undefined,
     pages: file === newest ? counter.pages : 0,

@@ -199,3 +199,13 @@ Deno.test("a snapshot of another node or cluster is to be moved away, and the di
     assertEquals(inspectDirectory(disk, "d").recall, "whole");
   }
 });
+
+Deno.test("inspectDirectory() does not call the own files superfluous because of a stray snapshot", () => {
+  const disk = make();
+  const stray = addStraySnapshot(disk);
+  const { damage, superfluous, segments, snapshots } = inspectDirectory(disk, "d");
+  assertEquals(damage.map(({ path }) => path), [stray]);
+  assertEquals(superfluous, []);
+  assertEquals(snapshots.map(({ use }) => use), ["spare", "damaged"]);
+  assertEquals(new Set(segments.map(({ use }) => use)), new Set(["spare", "used"]));
+});
