@@ -31,7 +31,7 @@ export const runCheck = onDirectory("check", (path, given, io) => {
 
 /** Damage comes first, because the first problem decides the exit code. */
 function problemsOf(inspection: Inspection): Problem[] {
-  const { damage, missingSegment, lockProblem, unknown, path } = inspection;
+  const { damage, missingSegment, lockProblem, modeProblem, unknown, path } = inspection;
   const problems: Problem[] = damage.map((one) => ({
     text: describeDamage(one),
     exitCode: EXIT_CODES.corruption,
@@ -49,6 +49,9 @@ function problemsOf(inspection: Inspection): Problem[] {
       text: `${path}/${name}: not a file of drafty's: a start refuses it`,
       exitCode: EXIT_CODES.dataDirectory,
     });
+  }
+  if (modeProblem !== undefined) {
+    problems.push({ text: `${modeProblem}, or a start refuses it`, exitCode: EXIT_CODES.dataDirectory });
   }
   return problems;
 }
@@ -74,7 +77,8 @@ function textOf(inspection: Inspection, problems: readonly Problem[]): string[] 
   if (superfluous.length > 0) lines.push(`${counted(superfluous.length, "file")} that a start removes`);
   for (const { text } of problems) lines.push(text);
   if (problems.length > 0) {
-    const next = recall === "lost" && inspection.unknown.length === 0 ? `; ${NEXT_AFTER_LOSS}` : "";
+    const isRefused = problems.some(({ exitCode }) => exitCode === EXIT_CODES.dataDirectory);
+    const next = recall === "lost" && !isRefused ? `; ${NEXT_AFTER_LOSS}` : "";
     lines.push(`${counted(problems.length, "problem")}${next}`);
   } else lines.push(segments.length === 0 ? NO_LOG : VERDICTS[recall]);
   return lines;

@@ -235,8 +235,8 @@ Exit codes: 0 shown, 2 usage, 4 not a data directory, 5 something is damaged (al
       `DIR is the directory of one node, such as data/1. Nothing is changed, and no lock is taken: it is meant for a node
 that is down.
 
-Exit codes: 0 every byte is what was written, 2 usage, 4 not a data directory, or with files of others, 5 damaged,
-or a segment is missing.`,
+Exit codes: 0 every byte is what was written, 2 usage, 4 not a data directory, open to other users, or with files of
+others, 5 damaged, or a segment is missing.`,
     examples: ["drafty check data/1", "drafty check data/1 --json"],
     load: async () => (await import("./check_command.ts")).runCheck,
   },

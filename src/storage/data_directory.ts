@@ -171,13 +171,15 @@ function prepareDirectory(fileSystem: FileSystem, path: string): void {
   if (kind === "nothing") refuseFileAbove(fileSystem, path);
   // Even if it exists: the process that made it may have been killed before it synced the parent.
   fileSystem.makeDirectory(path);
+  const problem = modeProblemOf(fileSystem, path);
+  if (problem !== undefined) throw new DataDirectoryError(path, problem);
+}
+
+/** Why a start refuses the mode of this directory, or undefined. */
+export function modeProblemOf(fileSystem: FileSystem, path: string): string | undefined {
   const mode = fileSystem.modeOf(path);
-  if (mode !== undefined && (mode & 0o077) !== 0) {
-    throw new DataDirectoryError(
-      path,
-      `data directory ${path} has mode 0${mode.toString(8)}, which lets other users in: chmod 700 ${path}`,
-    );
-  }
+  if (mode === undefined || (mode & 0o077) === 0) return undefined;
+  return `data directory ${path} has mode 0${mode.toString(8)}, which lets other users in: chmod 700 ${path}`;
 }
 
 /** Looks no further up than the first thing that is there: a node may not be allowed to see more. */

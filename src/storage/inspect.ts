@@ -7,6 +7,7 @@
 import { decodeMembership } from "../../packraft/member_list.ts";
 import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
 import type { Entry, Recall } from "../raft/types.ts";
+import { modeProblemOf } from "./data_directory.ts";
 import { findChain } from "./segment_chain.ts";
 import { type RecoveredLog, recoverLog, type Tear } from "./recovery.ts";
 import { missingSegmentOf, recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
@@ -77,6 +78,8 @@ export interface Inspection {
   readonly superfluous: readonly string[];
   /** Names that make a start refuse the directory. */
   readonly unknown: readonly string[];
+  /** Why a start refuses the mode of the directory. */
+  readonly modeProblem: string | undefined;
   /** What is wrong with the text of the lock file: it misleads, but nothing depends on it. */
   readonly lockProblem: string | undefined;
   /** Why the files may be older than what the node promised: a start asks the other nodes. */
@@ -162,6 +165,7 @@ export function inspectDirectory(
       ...[...segments, ...snapshots].filter((file) => !isUsed(file)).map((file) => file.path),
     ],
     unknown: survey.unknown,
+    modeProblem: modeProblemOf(fileSystem, path),
     lockProblem: lockProblemOf(fileSystem, path),
     copied,
     missingSegment,

@@ -192,3 +192,18 @@ directoryTest("check promises no repair by a start that would refuse the directo
   Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
   assertMatch((await run("check", path)).out, /a start refuses it\n2 problems\n$/);
 });
+
+directoryTest("check does not pass a directory whose mode a start refuses", async (path) => {
+  Deno.chmodSync(path, 0o755);
+  const { exitCode, out } = await run("check", path);
+  assertEquals(exitCode, 4, out);
+  assertStringIncludes(
+    out,
+    `has mode 0755, which lets other users in: chmod 700 ${path}, or a start refuses it\n`,
+  );
+  assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
+  flip(`${path}/log-0000000000000002.pack`, 700);
+  const damaged = await run("check", path);
+  assertEquals(damaged.exitCode, 5);
+  assertMatch(damaged.out, /\n2 problems\n$/);
+});
