@@ -16,6 +16,8 @@ export interface PermissionsOptions {
   readonly configPath: string;
   /** The directory above the data directories. */
   readonly storageDirectory: string;
+  /** Where that is, if a link leads to it. Deno asks for both names when a node makes a file. */
+  readonly linkedDirectory?: string | undefined;
   /** Where the thread of an HTTP port reads the program. */
   readonly programPaths?: readonly string[];
   /** Undefined for flags that work for every node of the configuration. */
@@ -24,18 +26,19 @@ export interface PermissionsOptions {
 
 /** The flags for `deno run` with which a node can do all that this configuration asks for, and nothing else. */
 export function permissionsOf(options: PermissionsOptions): string[] {
-  const { config, configPath, storageDirectory, programPaths = [], node } = options;
+  const { config, configPath, storageDirectory, linkedDirectory, programPaths = [], node } = options;
+  const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
   const own = node === undefined ? nodes : [nodeAddress(config, node)];
   const secrets = [tokensFile, tls?.ca, tls?.cert, tls?.key].filter((path) => path !== undefined);
   const secretsOfOwn = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
   const program = own.some(({ httpPort }) => httpPort !== undefined) ? programPaths : [];
   // The directory above is opened, too: to make a new data directory in it durable.
-  const readable = new Set([configPath, storageDirectory, ...secretsOfOwn, ...program]);
+  const readable = new Set([configPath, ...directories, ...secretsOfOwn, ...program]);
   return [
     `--allow-net${netListOf(nodes, own)}`,
     `--allow-read=${[...readable].join(",")}`,
-    `--allow-write=${own.map(({ id }) => `${storageDirectory}/${id}`).join(",")}`,
+    `--allow-write=${directories.flatMap((path) => own.map(({ id }) => `${path}/${id}`)).join(",")}`,
     `--allow-env=${VARIABLES.join(",")}`,
     "--allow-sys=statfs,systemMemoryInfo",
   ];

@@ -1,6 +1,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { permissionsOf } from "../../src/cli/node_permissions.ts";
+import { run } from "./capture.ts";
+import { directoryTest } from "./node_directory.ts";
 
 const NODES = `[[nodes]]
 id = 1
@@ -38,3 +40,21 @@ Deno.test("where nodes have names any address is allowed, and a node that is not
   assertEquals(flagsFor(NODES, undefined)[2], "--allow-write=/data/1,/data/2");
   assertThrows(() => flagsFor(NODES, 3), ConfigError, "there is no node 3");
 });
+
+directoryTest(
+  "the flags name the target of a link, and no path that Deno would take for two",
+  async (path) => {
+    const parent = Deno.realPathSync(`${path}/..`);
+    const writable = async (data: string) => {
+      const { out, err } = await run("permissions", "--node", "3", "--data", data);
+      return /--allow-write=(\S+)/.exec(out)?.[1] ?? err;
+    };
+    Deno.symlinkSync(parent, `${parent}/link`);
+    assertEquals(await writable(parent), `${parent}/3`);
+    assertEquals(await writable(`${parent}/link`), `${parent}/link/3,${parent}/3`);
+    assertEquals(
+      await writable("/srv,old"),
+      "drafty: data directory /srv,old has a comma in its path; name one without\n",
+    );
+  },
+);

@@ -26,15 +26,20 @@ testOnProcesses(
   },
 );
 
+testOnProcesses("the service runs a node whose data lies behind a link", async () => {
+  assertNotMatch(await logOfService("", { isLinked: true }), /has no thread/);
+});
+
 /** Runs the service with these further flags for Deno, uses it, and stops it. */
-async function logOfService(flags: string): Promise<string> {
+async function logOfService(flags: string, { isLinked = false } = {}): Promise<string> {
   const unit = await Deno.readTextFile(new URL("deploy/drafty.service", ROOT));
   const [, command = ""] = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(unit) ?? [];
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
   const [peerPort = 0, clientPort = 0, httpPort = 0] = freePorts(HOST, 3);
   try {
     await build(`${temp}/drafty.js`);
-    await Deno.mkdir(`${temp}/data`, { mode: 0o700 });
+    await Deno.mkdir(`${temp}/${isLinked ? "volume" : "data"}`, { mode: 0o700 });
+    if (isLinked) await Deno.symlink("volume", `${temp}/data`);
     await Deno.writeTextFile(
       `${temp}/cluster.toml`,
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\nhttp_port = ${httpPort}\n`,
