@@ -45,7 +45,7 @@ import { PeerLinks, sentenceOfLoss } from "./peer_links.ts";
 import { PeerListener } from "./peer_listener.ts";
 import type { Platform, Ports } from "./platform.ts";
 import { peerProblemOf } from "./proofs.ts";
-import { OTHER_DIGEST, recoverySentences } from "./recovery_sentences.ts";
+import { OTHER_DIGEST, pinSentence, recoverySentences } from "./recovery_sentences.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
 import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./replica_options.ts";
 import { TurnClock } from "./turn_clock.ts";
@@ -136,6 +136,10 @@ export class Node {
       this.#addresses = parts.addresses ??
         { listensAt: this.#replica.addressOf(options.node) ?? notAMember(options) };
       this.#requirePinnedCluster();
+      // Only a commit shows that the pin does not fit, and the last node of a new cluster never sees one.
+      if (config.idPin !== undefined && !this.#isPinChecked) {
+        this.#log(`${this.#loop.turn} ${pinSentence(config)}`);
+      }
       const notice = elsewhereNotice(options.node, this.#addresses, this.#replica.addressOf(options.node));
       if (notice !== undefined) this.#log(`${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`);
     } catch (error) {

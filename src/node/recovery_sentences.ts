@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ClusterConfig } from "../config/mod.ts";
 import { lastIndexAfter } from "../raft/mod.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
 import { describeDamage } from "../storage/errors.ts";
@@ -10,6 +11,12 @@ import { describeDamage } from "../storage/errors.ts";
 export const OTHER_DIGEST =
   "has restored its snapshot, and its state machine has another digest than it had then: " +
   "unless this build computes the digest in a new way, capture() has left out a part of the state";
+
+/** For a directory that belongs to no cluster yet. */
+export function pinSentence({ idPin, source }: ClusterConfig): string {
+  return `belongs to no cluster yet, and serves only the one with uid ${idPin} (id_pin of ${source}); ` +
+    "a new cluster draws another uid, so it can begin only without id_pin";
+}
 
 export function recoverySentences({ recovered, report }: DataDirectory): string[] {
   const { hardState, base, entries, snapshot, recall } = recovered;

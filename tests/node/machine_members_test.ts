@@ -17,6 +17,7 @@ import { committedUidOf } from "../../src/storage/directory_survey.ts";
 import { IdentityError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
+import { HttpCluster } from "../gateways/http_node.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 
 const decoder = new TextDecoder();
@@ -204,6 +205,16 @@ Deno.test("a uid that was never committed does not keep a node from its cluster"
   const noFiles = { segments: [], snapshots: [] };
   assertEquals(committedUidOf(noFiles, entries, 1), "");
   assertEquals(committedUidOf(noFiles, entries, 2), "ab".repeat(16));
+});
+
+testOnLoopback("a node with a pin and without a cluster says that no new cluster can begin", async () => {
+  const idPin = "ab".repeat(16);
+  await using cluster = new HttpCluster(3, `id_pin = "${idPin}"`);
+  await cluster.start(3);
+  assertStringIncludes(
+    cluster.lines.join("\n"),
+    `uid ${idPin} (id_pin of the test); a new cluster draws another uid, so it can begin only without id_pin`,
+  );
 });
 
 testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
