@@ -3,17 +3,17 @@
  *
  * @module
  */
-import { nameOf, OtherClusterError } from "../client/mod.ts";
+import { nameOf } from "../client/mod.ts";
 import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
 import { remedyOf, silenceAt } from "../explanation/silence.ts";
 import { OBSTACLE_WORDS } from "../explanation/write_obstacles.ts";
-import { type Cluster, isSameCluster, nameOfCluster } from "../replica/strangers.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
+import { isStranger, type MeantCluster, requireMeantCluster } from "./meant_cluster.ts";
 import { sizeOf } from "./render.ts";
 import { type Cell, table } from "./table.ts";
 
@@ -85,36 +85,10 @@ function answersIn(statuses: readonly NodeStatus[]): number {
 
 // ------------------------------------------------------------------------------------------ verdicts
 
-type MeantCluster = ActionContext["cluster"];
-
-/** Nodes tell anybody how they are. So another cluster at these addresses would seem to be the one that is well. */
-function requireMeantCluster(statuses: readonly NodeStatus[], meant: MeantCluster): void {
-  const named = statuses.filter(({ cluster }) => cluster !== null);
-  const [stranger] = named;
-  if (stranger === undefined || !named.every((one) => isStranger(one, meant))) return;
-  throw new OtherClusterError(
-    `node ${stranger.node} belongs to ${
-      nameOfCluster(clusterOf(stranger.cluster, stranger.clusterUid))
-    }, and the ` +
-      `configuration is for ${
-        nameOfCluster(clusterOf(meant.id, meant.uid))
-      }; correct its addresses, or its [cluster]`,
-  );
-}
-
 /** The leader of another cluster serves nobody who means this one. If only strangers answer, there is no need to wait. */
 function withoutStrangers(statuses: readonly NodeStatus[], meant: MeantCluster): readonly NodeStatus[] {
   const own = statuses.filter((one) => !isStranger(one, meant));
   return own.some(({ reachable }) => reachable) ? own : statuses;
-}
-
-function isStranger({ cluster, clusterUid }: NodeStatus, { id, uid }: MeantCluster): boolean {
-  if (id === undefined || cluster === null) return false;
-  return !isSameCluster(clusterOf(cluster, clusterUid), clusterOf(id, uid));
-}
-
-function clusterOf(id?: string | null, uid?: string | null): Cluster {
-  return { clusterId: id ?? "", clusterUid: uid ?? "" };
 }
 
 function committedBy(statuses: readonly NodeStatus[]): number {

@@ -11,6 +11,7 @@ import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { clusterAdviceOf } from "./hints.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
+import { requireMeantCluster } from "./meant_cluster.ts";
 import type { Terminal } from "./terminal.ts";
 
 const PAUSE_MS = 1_000;
@@ -32,10 +33,15 @@ export async function watchStatus(context: ActionContext): Promise<number> {
     wallNow: Date.now,
     advise: clusterAdviceOf,
   });
+  const look = async () => {
+    const picture = await watcher.look();
+    requireMeantCluster(watcher.clusters, context.cluster);
+    return picture;
+  };
   try {
-    if (io.terminal !== undefined && !isJson) return await showOn(io.terminal, watcher, io.isColourful);
+    if (io.terminal !== undefined && !isJson) return await showOn(io.terminal, look, io.isColourful);
     for (;;) {
-      const picture = await watcher.look();
+      const picture = await look();
       const screen = { columns: io.columns ?? PLAIN_COLUMNS, isColourful: io.isColourful };
       const text = isJson
         ? jsonLine(jsonFrom(picture))
@@ -49,7 +55,11 @@ export async function watchStatus(context: ActionContext): Promise<number> {
 }
 
 /** Draws over the last picture, line by line, so that nothing flickers. */
-async function showOn(terminal: Terminal, watcher: ClusterWatcher, isColourful: boolean): Promise<number> {
+async function showOn(
+  terminal: Terminal,
+  look: () => Promise<Picture>,
+  isColourful: boolean,
+): Promise<number> {
   const over = Promise.withResolvers<void>();
   let isOver = false;
   let order: NodeOrder = "number";
@@ -81,7 +91,7 @@ async function showOn(terminal: Terminal, watcher: ClusterWatcher, isColourful: 
   try {
     void listen();
     while (!isOver) {
-      picture = await watcher.look();
+      picture = await look();
       draw();
       await Promise.race([over.promise, pause(PAUSE_MS)]);
     }

@@ -51,6 +51,15 @@ export class ClusterWatcher {
     });
   }
 
+  /** What the nodes that answer say of their clusters. A picture names only one. */
+  get clusters(): { readonly node: number; readonly cluster: string; readonly clusterUid: string }[] {
+    return [...this.#nodes.values()].flatMap(({ answer }) =>
+      answer === undefined
+        ? []
+        : { node: answer.report.node, cluster: answer.host.clusterId, clusterUid: answer.host.clusterUid }
+    );
+  }
+
   /** Closes all connections. */
   close(): void {
     this.#isClosed = true;

@@ -1,5 +1,5 @@
 /** The cluster in characters, again and again (`status --watch`). */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { pictureLines } from "../../src/cli/character_picture.ts";
 import { answer, picture } from "../picture/answers.ts";
 import { follower, leader, report } from "../explanation/node_reports.ts";
@@ -44,3 +44,30 @@ testOnLoopback("on a terminal the picture is drawn in place, and q gives the ter
   assertEquals((await over).exitCode, 0);
   assertEquals([terminal.isRaw, terminal.shown.endsWith("\x1b[?25h\x1b[?1049l")], [false, true]);
 });
+
+testOnLoopback(
+  "another cluster than the one in the file is not drawn, and the terminal is given back",
+  async () => {
+    await using node = await HttpNode.start();
+    const config = Deno.makeTempFileSync({ suffix: ".toml" });
+    const watch = async (id: string) => {
+      Deno.writeTextFileSync(
+        config,
+        `[cluster]\nid = "${id}"\n[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = ${node.clientPort}\n`,
+      );
+      const terminal = new TypedTerminal(80);
+      void terminal.until("All is well").then(() => terminal.type("q"));
+      const ended = await runWith({ terminal }, "status", "--watch", "--config", config);
+      assertEquals([terminal.isRaw, terminal.shown.endsWith("\x1b[?25h\x1b[?1049l")], [false, true]);
+      return ended;
+    };
+    try {
+      assertEquals((await watch("sight")).exitCode, 0);
+      const { exitCode, err } = await watch("shop");
+      assertEquals(exitCode, 7);
+      assertMatch(err, /node 1 belongs to cluster "sight".*, and the configuration is for cluster "shop"; /);
+    } finally {
+      Deno.removeSync(config);
+    }
+  },
+);
