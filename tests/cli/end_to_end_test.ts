@@ -80,7 +80,7 @@ clusterTest(
     assertMatch(gone.err, /no such key: colour\n$/);
     assertEquals((await client("delete", "colour")).exitCode, 1);
     assertStringIncludes((await client(`${follower}`, "ping")).out, `pong from node ${follower}, `);
-    const statuses = JSON.parse((await client("--json", "status")).out);
+    const statuses = JSON.parse((await client("--json", "status", "--wait", "healthy")).out);
     assertEquals(
       statuses.map(({ node, reachable }: { node: number; reachable: boolean }) => [node, reachable]),
       [

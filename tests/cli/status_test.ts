@@ -8,7 +8,8 @@ import { clusterStatuses } from "../../src/explanation/node_status.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { SocketTime } from "../client/fake_time.ts";
-import { type Captured, permitted, run, runWith, SILENT_IO } from "./capture.ts";
+import { type Captured, permitted, SILENT_IO } from "./capture.ts";
+import { run, runWith } from "./patient_status.ts";
 import { answerOf, follower, leader, member, report, voters } from "../explanation/node_reports.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
@@ -204,7 +205,7 @@ statusTest("client status exits with 8 when nodes answer and none knows a leader
 
 statusTest("client status --wait waits for a leader, or until all is well", async ({ first }) => {
   const status = (...args: string[]) =>
-    run("client", "--server", nameOf(first.address), "status", "--wait", ...args);
+    run("client", "--server", nameOf(first.address), "status", "--timeout", "60s", "--wait", ...args);
   let asked = 0;
   const becomes = (after: number, before: Partial<NodeReport>): void => {
     asked = 0;

@@ -46,3 +46,37 @@ export class FakeTime implements ClientPlatform {
 export class SocketTime extends FakeTime {
   override connect = denoPlatform().connect;
 }
+
+/**
+ * Real sockets, and a clock that stands still while a connection is open or being made. So an answer is never late, and
+ * the wait for an address that refuses takes no time.
+ */
+export class PatientTime extends FakeTime {
+  #connectionCount = 0;
+
+  override async connect(address: ServerAddress, signal: AbortSignal): Promise<ByteStream> {
+    this.#connectionCount++;
+    let isOpen = true;
+    const release = () => {
+      if (isOpen) this.#connectionCount--;
+      isOpen = false;
+    };
+    try {
+      const stream = await denoPlatform().connect(address, signal);
+      const close = () => {
+        release();
+        stream.close();
+      };
+      return { read: (buffer) => stream.read(buffer), write: (bytes) => stream.write(bytes), close };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  /** Lets the clock go until the work is done. */
+  async during<Result>(work: Promise<Result>): Promise<Result> {
+    const ticking = setInterval(() => this.#connectionCount === 0 && this.pass(50), 1);
+    return await work.finally(() => clearInterval(ticking));
+  }
+}
