@@ -75,6 +75,7 @@ async function importLines(
         const pairs = pairCountIn(pair.export, where);
         expected += pairs;
         spacesAfter = Number(pair.spaces_after ?? 0);
+        if (database !== undefined) refuseMerging(database, pair.export as JsonObject, spacesAfter, source);
         progress.expect(pairs);
         continue;
       }
@@ -103,6 +104,16 @@ async function importLines(
     );
   }
   return tellImported(context, batch);
+}
+
+/** For `export` the option chooses a database. Whoever means that here would get the pairs of all others into it. */
+function refuseMerging(database: string, header: JsonObject, spacesAfter: number, source: string): void {
+  const count = spacesAfter + (header.db ? 1 : 0);
+  if (count <= 1) return;
+  throw new UsageError(
+    `--db ${database} does not choose a database, but would mix all ${count} of ${source} into one; ` +
+      "leave it out, or give only the lines of one database, without the line before them",
+  );
 }
 
 /** How many pairs the first line of a space announces. */
