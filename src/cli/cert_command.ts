@@ -6,6 +6,7 @@
 import { type CertifiedName, nameInCertificate } from "../../packraft/mod.ts";
 import { type ClusterConfig, loadClusterConfig } from "../config/mod.ts";
 import { withoutTokens } from "../config/secrets.ts";
+import { isAddress } from "../platform/deno/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { issue, isUsableKey, makeAuthority } from "./authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
@@ -21,6 +22,7 @@ const CERTIFICATE_DAYS = 365;
 const MAX_DAYS = 36_500;
 /** The characters allowed in a client's name: it becomes the name of a file. */
 const CLIENT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+const HOST_NAME = /^(\*\.)?[A-Za-z0-9._-]{1,253}$/;
 
 export async function runCert(given: Arguments, io: CliIo): Promise<number> {
   const [action, who, ...more] = given.positionals;
@@ -234,10 +236,25 @@ function show(files: CertificateFiles, given: Arguments, io: CliIo): number {
 function hostsOf(config: ClusterConfig, node: number, others: readonly string[]): string[] {
   const configured = config.nodes.find(({ id }) => id === node)?.host ?? "";
   const hosts = [...new Set([configured, ...others])].filter((host) => host !== "");
+  const bad = hosts.find((host) => !isHost(host));
+  if (bad !== undefined) {
+    throw new UsageError(
+      `host ${
+        JSON.stringify(bad)
+      } does not fit into a certificate; give names in ASCII or IP addresses, without ` +
+        "ports, brackets or blanks: --host db.example,10.0.0.1,fd00::1",
+    );
+  }
   if (hosts.length > 0) return hosts;
   throw new UsageError(
     `${config.source} has no node ${node}; say where others find it: --host node${node}.example`,
   );
+}
+
+/** Anything else could not be encoded, or would make a certificate that no client accepts for this host. */
+function isHost(host: string): boolean {
+  if (host.includes(":")) return /^[\da-f:.]+$/i.test(host) && URL.canParse(`http://[${host}]`);
+  return isAddress(host) ? URL.parse(`http://${host}`)?.hostname === host : HOST_NAME.test(host);
 }
 
 /** The hosts in the certificate that is there. A renewal without them would lock out clients over HTTP. */

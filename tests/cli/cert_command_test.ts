@@ -112,6 +112,20 @@ certTest("a renewal keeps the hosts of a certificate, unless it is told others",
   assertMatch(await hostsAfter("--host", "other.example"), /127.0.0.1, DNS:other.example$/);
 });
 
+certTest("a host that no certificate can name is refused, and the old certificate stays", async (dir) => {
+  await run("cert", "init", "--dir", dir);
+  await run("cert", "node", "1", "--dir", dir, "--host", "*.db.example");
+  const before = Deno.readTextFileSync(nodeFiles(dir).cert);
+  for (
+    const host of ["10.0.0.1:8001", "https://db.example", "10.0.0", "[::1]", " db.example", "bücher.example"]
+  ) {
+    const { exitCode, err } = await run("cert", "node", "1", "--dir", dir, "--host", `ok.example,${host}`);
+    assertEquals(exitCode, 2, err);
+    assertStringIncludes(err, `host "${host}" does not fit into a certificate; give names`);
+  }
+  assertEquals(Deno.readTextFileSync(nodeFiles(dir).cert), before);
+});
+
 certTest("whoever retires an authority is told which certificates go with it", async (dir) => {
   await run("cert", "init", "--dir", dir);
   for (const node of ["1", "2"]) await run("cert", "node", node, "--dir", dir);
