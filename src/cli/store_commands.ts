@@ -318,7 +318,7 @@ moment, and so is each database. The file has its name only when it is whole.`,
     options: [{
       name: "db",
       value: "NAME",
-      summary: "put tuples into this database, whatever the file says",
+      summary: "put tuples into this database; the file may have only one",
     }],
     timeoutMs: LONG_TIMEOUT_MS,
     details: "What else is in the store stays as it is. Some hundred pairs are written at a time. " +
