@@ -96,6 +96,9 @@ export function openDirectory(
   let survey = surveyDirectory(fileSystem, path);
   checkNames(path, survey);
   checkOwner(survey, identity.clusterId, identity.node, state.machineName);
+  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
+  // The lock file is the only witness, and each start writes it anew. With a time in it, that is always synced.
+  if (missingSegment !== undefined) lock.note();
   for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
   // A process that was killed may have renamed files without making that durable. And the lock file
   // must be there to stay before the first file that names it.
@@ -123,7 +126,6 @@ export function openDirectory(
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
-  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
   const recall = recallOf(
     { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
     options,

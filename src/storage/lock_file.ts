@@ -9,6 +9,7 @@
  * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node last changed its log without
  * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
  * file that was changed after its last batch would be taken for one that was put back.
+ * A start that misses the last segment notes the time too: only a text with a time is synced.
  *
  * `lastSegment` is the sequence of the newest segment. The log cannot witness that itself: without
  * its last segment it looks like the whole log of an earlier day.

@@ -13,8 +13,7 @@ Deno.test("a node that was killed misses its last segment, until it begins a new
 });
 
 /** A disk with three segments in the directory `d`. */
-function withThreeSegments() {
-  const disk = makeDisk();
+function withThreeSegments(disk = makeDisk()) {
   const { storage } = open(disk, { segmentBytes: 1_000 }, "d");
   for (const index of [1, 2, 3]) appendAndSync(storage, persist(VOTED, entry(index, 1, 1_000)));
   storage.close();
@@ -80,4 +79,18 @@ Deno.test("a snapshot that arrives before the first batch does not hide that the
   appendAndSync(next, persist({ ...VOTED, life: 5 }, entry(5, 1)));
   next.close();
   assertEquals(inspectDirectory(disk, "d").missingSegment, undefined);
+});
+
+Deno.test("a power cut after a start does not hide that the last segment is missing", () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const disk = withThreeSegments(makeDisk(seed, { loseTail: 1 }, () => 1_000));
+    // The system has written the lock file long ago.
+    disk.replaceFile("d/lock", disk.read("d/lock"));
+    disk.remove(`d/${segmentName(3)}`);
+    open(disk, {}, "d");
+    disk.crash();
+    const { storage } = open(disk, {}, "d");
+    assertEquals([storage.recovered.recall, storage.report.missingSegment], ["lost", segmentName(3)]);
+    storage.close();
+  }
 });
