@@ -8,6 +8,16 @@ import type { NodeId, WishedRole } from "../raft/mod.ts";
 import { Random } from "../platform/virtual/random.ts";
 import type { FaultRates, Settings } from "./settings.ts";
 
+const LOST_FILES = {
+  firstSegment: "the first segment of its log",
+  middleSegment: "a segment in the middle of its log",
+  lastSegment: "the last segment of its log",
+  allSegments: "all segments of its log",
+  snapshot: "its snapshot",
+} as const;
+
+export type LostFiles = keyof typeof LOST_FILES;
+
 /** One thing done to the cluster. */
 export type Fault =
   /** Nodes of different groups cannot reach each other; a node in two groups bridges them. */
@@ -35,6 +45,8 @@ export type Fault =
   | { readonly kind: "diskFull"; readonly node: NodeId; readonly isFull: boolean }
   /** A durable bit of its log flips. */
   | { readonly kind: "bitFlip"; readonly node: NodeId }
+  /** It is stopped, and somebody removes files from its directory. */
+  | { readonly kind: "fileLoss"; readonly node: NodeId; readonly files: LostFiles }
   | { readonly kind: "wipe"; readonly node: NodeId }
   /** Its data directory is copied while it runs. */
   | { readonly kind: "backUp"; readonly node: NodeId }
@@ -85,7 +97,13 @@ export function planOf(seed: number, settings: Settings): Action[] {
       for (const action of drawn(name, atMs, nodes, random)) actions.push(action);
     }
   }
-  return actions.sort((a, b) => a.atMs - b.atMs);
+  // Drawn separately, so that all else stays as it is for the seed.
+  const losses = new Random(seed, "file losses");
+  return actions.sort((a, b) => a.atMs - b.atMs).map(({ atMs, fault }) => {
+    if (fault.kind !== "bitFlip" || !losses.chance(settings.fileLossShare)) return { atMs, fault };
+    const files = losses.pick(Object.keys(LOST_FILES) as LostFiles[]);
+    return { atMs, fault: { kind: "fileLoss", node: fault.node, files } };
+  });
 }
 
 /** One occurrence of a kind of fault, with its end if it has one. */
@@ -248,6 +266,8 @@ export function sentenceOfFault(fault: Fault): string {
       return `the disk of node ${fault.node} ${fault.isFull ? "is full" : "has room again"}`;
     case "bitFlip":
       return `a bit flips on the disk of node ${fault.node}`;
+    case "fileLoss":
+      return `node ${fault.node} is stopped, and loses ${LOST_FILES[fault.files]}`;
     case "wipe":
       return `node ${fault.node} loses its disk, and gets an empty one`;
     case "backUp":

@@ -116,6 +116,11 @@ export class Checker {
     this.#recordOf(node).isOtherDisk = true;
   }
 
+  /** Somebody has removed its snapshot: it is whole only if its log has all that the snapshot stood for. */
+  onSnapshotLost(node: NodeId): void {
+    this.#recordOf(node).snapshotIndex = 0;
+  }
+
   /** The entry applied at `index`, by whichever node was first. */
   appliedAt(index: number): Entry | undefined {
     return this.#applied[index - 1]?.entry;

@@ -91,6 +91,7 @@ const SETTINGS: Omit<Settings, "nodes"> = {
   // Almost the same delay for all: what is sent first arrives first, unless a scenario sees to it.
   network: { ...CALM_NETWORK, minDelayMs: 0.5, meanDelayMs: 0.02 },
   faults: NO_FAULTS,
+  fileLossShare: 0,
   ambush: 0,
   hasTls: false,
   lingerMs: 10_000,

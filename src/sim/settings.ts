@@ -69,6 +69,8 @@ export interface Settings {
   readonly safetyMs: number;
   readonly network: NetworkDials;
   readonly faults: FaultRates;
+  /** How many strikes of `bitFlip` remove files instead, from 0 to 1. */
+  readonly fileLossShare: number;
   /** How likely a new leader is cut off at a bad moment, from 0 to 1. */
   readonly ambush: number;
   /** Whether nodes know each other by certificates. */
@@ -169,6 +171,7 @@ export function settingsOf(seed: number, override: SettingsOverride = {}): Setti
       wipe: dial(2),
       slowApply: new Random(seed, "slow").pick([0, 0, 0, 10, 60]),
     },
+    fileLossShare: 0.5,
     // Drawn separately, so that all else stays as it is for the seed.
     hasTls: new Random(seed, "tls").chance(0.3),
     ambush: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),

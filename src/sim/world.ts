@@ -22,6 +22,7 @@ import { Checker } from "./checker.ts";
 import { type ClientConfiguration, type ClientWorld, SimClient } from "./client.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./directories.ts";
 import { EventQueue } from "../platform/virtual/event_queue.ts";
+import { canLose, loseFiles } from "./file_losses.ts";
 import { Hearing } from "./hearing.ts";
 import { HistoryRecorder } from "./history.ts";
 import { Machine } from "./machine.ts";
@@ -220,6 +221,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
   /** Does a fault to the cluster. One that would take more than a minority for good is left out. */
   apply(fault: Fault): void {
     if ((fault.kind === "bitFlip" || fault.kind === "wipe") && !this.mayForget(fault.node)) return;
+    if (fault.kind === "fileLoss" && !(this.mayForget(fault.node) && canLose(this, fault))) return;
     if (isDirectoryFault(fault) && !this.directories.mayDo(fault)) return;
     this.force(fault);
   }
@@ -269,6 +271,8 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
         return this.machine(fault.node).trouble.fill(fault.isFull);
       case "bitFlip":
         return this.flipBit(fault.node);
+      case "fileLoss":
+        return loseFiles(this, fault);
       case "wipe":
         this.soundness.forgets(fault.node);
         return this.machine(fault.node).wipe();

@@ -28,8 +28,17 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
   Deno.test(`drafty sim --seed ${seed} holds: ${story}`, () => {
-    assertEquals(runSeed({ seed: Number(seed) }).failure, undefined);
-    const override = { faults: { slowApply: 0 } };
+    const { failure, faults } = runSeed({ seed: Number(seed) });
+    assertEquals(failure, undefined);
+    const onlyFlips = { fileLossShare: 0 };
+    if (faults.fileLoss !== undefined) {
+      assertEquals(
+        runSeed({ seed: Number(seed), override: onlyFlips }).failure,
+        undefined,
+        "with flipped bits",
+      );
+    }
+    const override = { ...onlyFlips, faults: { slowApply: 0 } };
     assertEquals(
       runSeed({ seed: Number(seed), override }).failure,
       undefined,

@@ -27,6 +27,7 @@ const FAULT_KINDS = [
   "disk_error",
   "disk_full",
   "bit_flip",
+  "file_loss",
   "wipe",
   "add_member",
   "remove_member",

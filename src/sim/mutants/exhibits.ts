@@ -58,6 +58,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "vote-lost-at-restart": { scenario: "vote-amnesia", breaks: "recovery-is-exact" },
   "term-lost-at-restart": { scenario: "vote-amnesia", breaks: "recovery-is-exact" },
   "denies-its-loss": { scenario: "wiped-disk", breaks: "recovery-is-exact" },
+  "last-segment-not-missed": { scenario: "last-segments-gone", breaks: "leader-completeness" },
   "configuration-not-rolled-back": { scenario: "remove-in-partition", breaks: "expectation" },
   "learner-counts": { scenario: "learner-counts-for-nothing", breaks: "expectation" },
   "changes-before-own-commit": { scenario: "two-changes-of-two-leaders", breaks: "leader-completeness" },

@@ -91,4 +91,16 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     hooks: () => ({ recover: (recovered) => ({ ...recovered, recall: "whole" }) }),
     settings: { faults: { wipe: 10, bitFlip: 10 } },
   },
+  {
+    name: "last-segment-not-missed",
+    summary: "a node whose last segment was removed takes what is left for its whole log",
+    origin: "drafty, before decision 0061",
+    hooks: () => ({
+      disk: (disk) => {
+        const lock = disk.lock.bind(disk);
+        disk.lock = (path) => Object.assign(lock(path), { lastSegment: undefined });
+      },
+    }),
+    settings: { faults: { bitFlip: 30 }, fileLossShare: 1, segmentBytes: 1_024, snapshotAfterBytes: 30_000 },
+  },
 ];
