@@ -123,6 +123,43 @@ testOnLoopback(
   },
 );
 
+for (const [name, first] of Object.entries({ silent: [], "half sent": [0x16, 3, 1, 2, 0, 1] })) {
+  testOnLoopback(`handshakes that are ${name} replace each other, and keep no client out`, async () => {
+    const listener = new HttpListener(HELLO, {
+      hostname: HOST,
+      port: 0,
+      limits: { ...DEFAULT_LIMITS, httpConnections: 4, newConnections: 2, frameTimeoutMs: 600_000 },
+      certificate: await certified({ cluster: CLUSTER, node: 1 }),
+    });
+    await using stack = new AsyncDisposableStack();
+    stack.defer(() => listener.close(() => {}));
+    let closedCount = 0;
+    for (let i = 0; i < 40; i++) {
+      const stranger = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+      await stranger.write(Uint8Array.from(first));
+      void next(stranger).then(() => closedCount++);
+    }
+    await until(() => closedCount === 38, "all but the newest are closed");
+    using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
+    assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
+  });
+}
+
+testOnLoopback("a handshake that does not end in time is closed", async () => {
+  const listener = new HttpListener(HELLO, {
+    hostname: HOST,
+    port: 0,
+    limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 50 },
+    certificate: await certified({ cluster: CLUSTER, node: 1 }),
+  });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => {}));
+  let isClosed = false;
+  const stranger = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+  void next(stranger).then(() => isClosed = true);
+  await until(() => isClosed, "it is closed");
+});
+
 Deno.test("in a flood of requests without a token, each connection keeps a few, and a second later all", () => {
   let nowMs = 0;
   const budget = new StrangerBudget<object>(() => nowMs);

@@ -5,7 +5,7 @@
  */
 import { TrackedConnection } from "../../node/tracked_connection.ts";
 import type { ConnectionServer } from "./deno_server.ts";
-import { Relay } from "./relay.ts";
+import { type ClientSocket, Relay } from "./relay.ts";
 
 /** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */
 const LEAVING_MS = 1_000;
@@ -34,7 +34,7 @@ export class HttpConnection extends TrackedConnection<Relay> {
   /** For an answer that is made: the port may have begun to close since its request came. */
   readonly #finish = (answer: Response) => this.#isEnding ? asLast(answer) : answer;
 
-  constructor(luid: string, socket: Deno.Conn) {
+  constructor(luid: string, socket: ClientSocket) {
     super(luid, new Relay(socket), () => performance.now());
   }
 

@@ -12,6 +12,7 @@ import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/
 import type { AcceptFailure } from "../../node/platform.ts";
 import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
+import { type SecureSocket, type ServerCertificate, TlsAcceptor } from "../../platform/deno/tls_acceptor.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
 import type { Exchange } from "./exchange.ts";
@@ -21,12 +22,14 @@ import { sentence } from "./route.ts";
 import { SocketPairs } from "./socket_pairs.ts";
 import { Strangers } from "./strangers.ts";
 
+const PROTOCOLS = ["h2", "http/1.1"];
+
 export interface HttpConnectionsOptions {
   readonly hostname: string;
   /** 0 for any that is free. */
   readonly port: number;
   /** The certificate and its key, in PEM, as they are at present. With them the port serves HTTPS only. */
-  readonly certificate?: { readonly cert: string; readonly key: string } | undefined;
+  readonly certificate?: ServerCertificate | undefined;
   readonly limits: Limits;
   readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
   /** Whether a request is from somebody whom the cluster knows. */
@@ -40,11 +43,8 @@ export class HttpConnections {
   readonly #options: HttpConnectionsOptions;
   readonly #serve = connectionServer();
   readonly #pairs: SocketPairs;
-  #listener: Deno.TcpListener | Deno.TlsListener;
-  /** The certificate with which the port was last opened. */
-  #lastUsable: HttpConnectionsOptions["certificate"];
-  #isClosed = false;
-  #renewal = Promise.resolve();
+  readonly #listener: Deno.TcpListener;
+  #tls: TlsAcceptor | undefined;
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
   readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
@@ -52,9 +52,10 @@ export class HttpConnections {
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
   constructor(options: HttpConnectionsOptions) {
-    const { limits, onTrouble } = options;
+    const { hostname, port, certificate, limits, onTrouble } = options;
     this.#options = options;
-    this.#listener = this.#open(options.port, options.certificate);
+    this.#tls = certificate && new TlsAcceptor(certificate, PROTOCOLS);
+    this.#listener = Deno.listen({ hostname, port });
     try {
       this.#pairs = new SocketPairs((failure) => this.#acceptFailed(failure));
     } catch (error) {
@@ -64,6 +65,7 @@ export class HttpConnections {
     this.#handshakes = new Handshakes(
       limits.httpConnections,
       (what) => onTrouble("handshakes", `http port: ${what}`),
+      limits,
     );
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "http_connections"),
@@ -78,67 +80,35 @@ export class HttpConnections {
     void this.#acceptAll();
   }
 
-  #open(
-    port: number,
-    certificate: HttpConnectionsOptions["certificate"],
-  ): Deno.TcpListener | Deno.TlsListener {
-    const { hostname } = this.#options;
-    if (certificate === undefined) return Deno.listen({ hostname, port });
-    const { cert, key } = certificate;
-    const listener = Deno.listenTls({ hostname, port, cert, key, alpnProtocols: ["h2", "http/1.1"] });
-    this.#lastUsable = { cert, key };
-    return listener;
-  }
-
   #acceptAll(): Promise<void> {
-    const listener = this.#listener;
-    return acceptAll<Deno.Conn>(
-      { accept: () => this.#handshakes.whenRoom().then<Deno.Conn>(() => listener.accept()) },
-      (connection) => this.#handleConnection(connection),
+    return acceptAll(
+      { accept: () => this.#handshakes.whenRoom().then(() => this.#listener.accept()) },
+      (connection) => this.#handleConnection(this.#tls?.accept(connection) ?? connection),
       (failure) => this.#acceptFailed(failure),
     );
   }
 
   #acceptFailed({ message, isShortage }: AcceptFailure): void {
     this.#options.onTrouble("accept", `http port: cannot accept: ${message}`);
-    if (isShortage) this.#table.makeRoom();
+    if (!isShortage) return;
+    this.#table.makeRoom();
+    this.#handshakes.makeRoom();
   }
 
-  /**
-   * Opens the port anew, for another certificate. Two listeners cannot have one port, so there is none for a moment.
-   * Connections that are open stay.
-   */
+  /** Takes the certificate as it is now. Connections that are open stay. */
   renew(): void {
-    this.#renewal = this.#renewal.then(() => this.#reopen());
-  }
-
-  async #reopen(): Promise<void> {
-    const { port } = this;
-    let { certificate } = this.#options;
-    let pauseMs = 1;
-    closeQuietly(this.#listener);
-    while (!this.#isClosed) {
-      try {
-        this.#listener = this.#open(port, certificate);
-        return void this.#acceptAll();
-      } catch (error) {
-        if (error instanceof Deno.errors.AddrInUse) pauseMs = 1;
-        else {
-          // One renewal reaches all nodes, and must not end them all.
-          this.#options.onTrouble(
-            "certificate",
-            `http port: goes back to the certificate that it had: ${error}`,
-          );
-          [certificate, pauseMs] = [this.#lastUsable, Math.min(10 * pauseMs, 1_000)];
-        }
-      }
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    const { certificate, onTrouble } = this.#options;
+    try {
+      this.#tls = certificate && new TlsAcceptor(certificate, PROTOCOLS);
+    } catch (error) {
+      // One renewal reaches all nodes, and must not end them all.
+      onTrouble("certificate", `http port: goes back to the certificate that it had: ${error}`);
     }
   }
 
   /** The port that was opened. */
   get port(): number {
-    return (this.#listener.addr as Deno.NetAddr).port;
+    return this.#listener.addr.port;
   }
 
   get counts(): ConnectionCounts {
@@ -147,7 +117,6 @@ export class HttpConnections {
 
   /** Accepts no more connections or requests. Resolves when those under way have their answers. */
   async shutdown(): Promise<void> {
-    this.#isClosed = true;
     closeQuietly(this.#listener);
     this.#pairs.close();
     this.#handshakes.close();
@@ -162,7 +131,7 @@ export class HttpConnections {
     this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
   }
 
-  #handleConnection(socket: Deno.Conn | Deno.TlsConn): void {
+  #handleConnection(socket: Deno.TcpConn | SecureSocket): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
     connection.onClose = () => this.#strangers.forget(connection);

@@ -1,30 +1,41 @@
 /**
  * Limits the TLS handshakes that the port for HTTPS has begun and not ended.
  *
- * Deno 2.9 cannot close a socket of `Deno.listenTls` during its handshake: it says so, and keeps the descriptor until the
- * other side goes on or hangs up. Silent strangers would take all descriptors, and the log could not open its next
- * file. So these sockets are counted until they really end. When they are too many, the port accepts nobody. That is
- * bad, but it spares the open connections, the other ports and the cluster (decision 0037).
+ * Each has a time limit, and where they are too many the oldest is closed, as at the other ports with TLS. A client needs
+ * a few round trips, so a flood of silent connections only replaces itself.
  *
- * The same holds at the other end of a connection: Deno keeps a closed socket, and its buffers, until the client has
- * taken the last bytes. So the goodbye of TLS counts as a handshake too.
+ * The same holds at the other end of a connection: a client need not take the last bytes. So the goodbye of TLS counts
+ * as a handshake too.
  *
  * @module
  */
+import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 
-/** How many handshakes there may be for each connection that the port may have. Each takes about 18 KB, a goodbye more. */
+/**
+ * How many handshakes there may be for each connection that the port may have. Beyond that the port accepts nobody until
+ * one ends. Only a port with very few connections gets there before `new_connections`.
+ */
 const PER_CONNECTION = 4;
 
 type Socket = Pick<Deno.Conn, "closeWrite" | "close">;
 
+type HandshakeLimits = Pick<Limits, "newConnections" | "frameTimeoutMs">;
+
 export class Handshakes {
   readonly #maxCount: number;
   readonly #tell: (what: string) => void;
-  readonly #open = new Set<Socket>();
+  readonly #limits: HandshakeLimits;
+  /** Each with the timer that closes it, the oldest first. */
+  readonly #open = new Map<Socket, ReturnType<typeof setTimeout>>();
   #room: PromiseWithResolvers<void> | undefined;
 
-  constructor(maxConnections: number, tell: (what: string) => void) {
+  constructor(
+    maxConnections: number,
+    tell: (what: string) => void,
+    limits: HandshakeLimits = DEFAULT_LIMITS,
+  ) {
+    this.#limits = limits;
     this.#maxCount = PER_CONNECTION * maxConnections;
     this.#tell = tell;
   }
@@ -40,32 +51,46 @@ export class Handshakes {
     while (this.#open.size >= this.#maxCount) await (this.#room ??= Promise.withResolvers()).promise;
   }
 
-  begin(socket: Deno.TlsConn, ended: (isSound: boolean) => void): void {
-    this.#open.add(socket);
+  begin(socket: Socket & { handshake(): Promise<unknown> }, ended: (isSound: boolean) => void): void {
+    this.#add(socket);
     void socket.handshake().then(() => true, () => false).then((isSound) => {
       const isWanted = this.#forget(socket);
       ended(isSound && isWanted);
     });
   }
 
-  /** Closes a socket whose handshake is done, as soon as that gives its descriptor back. */
+  /** Closes a socket whose handshake is done, when its last bytes have left. */
   end(socket: Socket): void {
-    this.#open.add(socket);
-    void socket.closeWrite().catch(() => {}).then(() => {
-      closeQuietly(socket);
-      this.#forget(socket);
-    });
+    this.#add(socket);
+    void socket.closeWrite().catch(() => {}).then(() => this.#drop(socket));
+  }
+
+  /** Closes the older half, because the system has no descriptor left. */
+  makeRoom(): void {
+    for (const socket of [...this.#open.keys()].slice(0, this.#open.size >>> 1)) this.#drop(socket);
+  }
+
+  #add(socket: Socket): void {
+    const { newConnections, frameTimeoutMs } = this.#limits;
+    this.#open.set(socket, setTimeout(() => this.#drop(socket), frameTimeoutMs));
+    const [oldest = socket] = this.#open.keys();
+    if (this.#open.size > newConnections) this.#drop(oldest);
+  }
+
+  #drop(socket: Socket): void {
+    closeQuietly(socket);
+    this.#forget(socket);
   }
 
   #forget(socket: Socket): boolean {
     this.#room?.resolve();
     this.#room = undefined;
+    clearTimeout(this.#open.get(socket));
     return this.#open.delete(socket);
   }
 
   /** Stops waiting for all, so that they do not keep the process alive. */
   close(): void {
-    for (const socket of this.#open) closeQuietly(socket);
-    this.#open.clear();
+    for (const socket of this.#open.keys()) this.#drop(socket);
   }
 }

@@ -17,6 +17,9 @@ import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
 const FIRST_BUFFER_BYTES = 2 * 1024;
 const MAX_BUFFER_BYTES = 32 * 1024;
 
+/** The socket of a client, with TLS or without. */
+export type ClientSocket = Pick<Deno.Conn, "remoteAddr" | "read" | "write" | "closeWrite" | "close">;
+
 /** Decides how much a client may send. */
 export interface Gate {
   /** How many bytes may be read next, at least one. A promise holds the client back. */
@@ -29,7 +32,7 @@ export interface RelayUser extends Gate {
   /** Lets the server speak on this socket. */
   serve(far: Deno.Conn): void;
   /** Closes the socket of the client. */
-  hangUp(socket: Deno.Conn): void;
+  hangUp(socket: ClientSocket): void;
   /** No pair could be made, or `serve` has thrown. */
   failed(error: unknown): void;
   /** One side has ended the connection, and the relay is closed. */
@@ -38,13 +41,13 @@ export interface RelayUser extends Gate {
 
 export class Relay {
   readonly remoteHost: string;
-  readonly #socket: Deno.Conn;
+  readonly #socket: ClientSocket;
   #near: NearEnd | undefined;
   /** Undefined until the relay has begun. */
   #user: RelayUser | undefined;
   #isClosed = false;
 
-  constructor(socket: Deno.Conn) {
+  constructor(socket: ClientSocket) {
     this.#socket = socket;
     this.remoteHost = "hostname" in socket.remoteAddr ? socket.remoteAddr.hostname : "";
   }
@@ -63,7 +66,7 @@ export class Relay {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // A handshake keeps its descriptor if it is closed, and nobody would count it any more (`handshakes.ts`).
+    // A socket that is still in its handshake is closed by the limits for those (`handshakes.ts`).
     this.#user?.hangUp(this.#socket);
     this.#near?.close();
   }
@@ -139,14 +142,14 @@ function asEnd(error: unknown): null {
   throw error;
 }
 
-async function writeAll(socket: Deno.Conn, bytes: Uint8Array): Promise<void> {
+async function writeAll(socket: ClientSocket, bytes: Uint8Array): Promise<void> {
   for (let count = await socket.write(bytes); count < bytes.length;) {
     count += await socket.write(bytes.subarray(count));
   }
 }
 
 /** Else a short frame would wait 40 ms for the acknowledgement of the one before. */
-function withoutDelay(socket: Deno.Conn): Deno.Conn {
-  if ("setNoDelay" in socket) (socket as Deno.TcpConn).setNoDelay(true);
+function withoutDelay<Socket extends ClientSocket>(socket: Socket): Socket {
+  if ("setNoDelay" in socket) (socket as Socket & Deno.TcpConn).setNoDelay(true);
   return socket;
 }

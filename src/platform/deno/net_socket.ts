@@ -12,9 +12,10 @@ import type { Socket, SocketConstructorOpts } from "node:net";
 import { ListenError } from "./listen.ts";
 import { closeQuietly } from "./socket_stream.ts";
 
-/** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
-const net = await import("node:net");
-const { default: process } = await import("node:process");
+/** Loads a module of Node. Only a node with TLS needs them: no command should wait for that. */
+export function builtIn(name: `node:${string}`): unknown {
+  return Reflect.get(globalThis, "process").getBuiltinModule(name);
+}
 
 interface TcpBinding {
   readonly constants: { readonly SOCKET: number };
@@ -31,7 +32,10 @@ interface TcpBinding {
  * @throws {ListenError} if this Deno cannot do it
  */
 export function socketMaker(): (connection: Deno.TcpConn) => Socket {
-  const binding: TcpBinding | undefined = Reflect.get(process, "binding")?.("tcp_wrap");
+  const net = builtIn("node:net") as typeof import("node:net");
+  const binding: TcpBinding | undefined = Reflect.get(Object(builtIn("node:process")), "binding")?.(
+    "tcp_wrap",
+  );
   if (typeof binding?.TCP?.prototype?.openFromRid !== "function") {
     throw new ListenError(
       `Deno ${Deno.version.deno} cannot accept connections with TLS as drafty does: use the one that README.md names`,
