@@ -84,12 +84,13 @@ export async function openDoor(
   const metrics = new DatabaseMetrics();
   const trouble = new TroubleLog(node.tell, () => performance.now());
   const furtherConnections = { count: 0 };
+  const shares = memorySharesOf(limits.memoryBytes, machineBytes());
   const databases = plan.hasDatabases
     ? new KvConnectGateway({
       callers,
       storeFor: (token) => new ClusterStore(own.address, platform, token, limits, furtherConnections),
       databaseId: await databaseIdOf(clusterId),
-      shares: memorySharesOf(limits.memoryBytes, machineBytes()),
+      shares,
       limits,
       clock: systemClock,
       metrics,
@@ -124,6 +125,7 @@ export async function openDoor(
       hostname: host,
       port: httpPort,
       limits,
+      backlogBytes: shares.httpRequestBytes,
       onTrouble: (kind, what) => trouble.say(kind, what),
       certificate,
       isKnown: (request, peerHost) => callers.identityOf(request, peerHost) !== undefined,

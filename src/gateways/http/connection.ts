@@ -4,6 +4,7 @@
  * @module
  */
 import { TrackedConnection } from "../../node/tracked_connection.ts";
+import { Backlog } from "./backlog.ts";
 import type { ConnectionServer } from "./deno_server.ts";
 import { type ClientSocket, Relay } from "./relay.ts";
 
@@ -15,6 +16,7 @@ const SLICE_BYTES = 2 * 1024;
 const HEAD_BYTES = 80 * 1024;
 
 export class HttpConnection extends TrackedConnection<Relay> {
+  readonly backlog = new Backlog();
   server: ConnectionServer | undefined;
   /** What it has sent before it was known. */
   sentBytes = 0;
@@ -55,7 +57,8 @@ export class HttpConnection extends TrackedConnection<Relay> {
 
   /** How many bytes may be read next. If no request ever comes, the table closes the connection as a silent one. */
   room(): number | Promise<number> {
-    if (this.#isKnown || this.isClosed) return Infinity;
+    if (this.isClosed) return Infinity;
+    if (this.#isKnown) return this.backlog.room();
     if (this.sentBytes === 0) return SLICE_BYTES;
     return new Promise((resolve) => {
       const timer = this.hasSpoken || this.sentBytes < HEAD_BYTES

@@ -13,6 +13,7 @@ import type { AcceptFailure } from "../../node/platform.ts";
 import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import { type SecureSocket, type ServerCertificate, TlsAcceptor } from "../../platform/deno/tls_acceptor.ts";
+import { Backlogs } from "./backlogs.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
 import type { Exchange } from "./exchange.ts";
@@ -23,6 +24,10 @@ import { SocketPairs } from "./socket_pairs.ts";
 import { Strangers } from "./strangers.ts";
 
 const PROTOCOLS = ["h2", "http/1.1"];
+const BACKLOG_REFUSAL = new Refusal(
+  "overloaded",
+  "too many requests are open, or their answers are not taken (limits.memory_bytes); nothing was done",
+);
 
 export interface HttpConnectionsOptions {
   readonly hostname: string;
@@ -31,6 +36,8 @@ export interface HttpConnectionsOptions {
   /** The certificate and its key, in PEM, as they are at present. With them the port serves HTTPS only. */
   readonly certificate?: ServerCertificate | undefined;
   readonly limits: Limits;
+  /** How much Deno's server may hold for all streams of HTTP/2. */
+  readonly backlogBytes: number;
   readonly handler: (request: Request, exchange: Exchange) => Response | Promise<Response>;
   /** Whether a request is from somebody whom the cluster knows. */
   readonly isKnown: (request: Request, peerHost: string) => boolean;
@@ -48,6 +55,7 @@ export class HttpConnections {
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
   readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
+  readonly #backlogs: Backlogs;
   #count = 0;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
@@ -62,6 +70,7 @@ export class HttpConnections {
       closeQuietly(this.#listener);
       throw error;
     }
+    this.#backlogs = new Backlogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
     this.#handshakes = new Handshakes(
       limits.httpConnections,
       (what) => onTrouble("handshakes", `http port: ${what}`),
@@ -134,7 +143,10 @@ export class HttpConnections {
   #handleConnection(socket: Deno.TcpConn | SecureSocket): void {
     const connection = new HttpConnection(`http-connection-${++this.#count}`, socket);
     this.#table.add(connection);
-    connection.onClose = () => this.#strangers.forget(connection);
+    connection.onClose = () => {
+      this.#strangers.forget(connection);
+      this.#backlogs.note(connection);
+    };
     const begin = (isSound: boolean) => {
       if (isSound && !connection.isClosed) return this.#relay(connection);
       closeQuietly(socket);
@@ -145,9 +157,24 @@ export class HttpConnections {
   }
 
   #relay(connection: HttpConnection): void {
+    const { backlog } = connection;
     connection.stream.begin(this.#pairs, {
       room: () => connection.room(),
-      came: (byteCount) => this.#strangers.noteBytes(connection, byteCount),
+      came: (bytes) => {
+        this.#strangers.noteBytes(connection, bytes.length);
+        backlog.roomBytes -= bytes.length;
+        backlog.streams.came(bytes);
+        this.#backlogs.note(connection);
+      },
+      writes: () => {
+        backlog.isWriting = true;
+        this.#backlogs.note(connection);
+      },
+      left: (bytes) => {
+        backlog.isWriting = false;
+        backlog.streams.left(bytes);
+        this.#backlogs.note(connection);
+      },
       serve: (far) => this.#serveOn(connection, far),
       hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
       failed: (error) => this.#acceptFailed(failureOf(error)),
@@ -159,7 +186,7 @@ export class HttpConnections {
   }
 
   #serveOn(connection: HttpConnection, far: Deno.Conn): void {
-    const { handler, isKnown } = this.#options;
+    const { isKnown } = this.#options;
     // Not what the server says: to it every client is on this machine.
     const peerHost = connection.stream.remoteHost;
     const line = { closeAsStalled: (why: string) => this.#table.closeAs("stalled", connection, why) };
@@ -171,9 +198,51 @@ export class HttpConnections {
         if (isKnown(request, peerHost)) this.#welcome(connection);
         else if (!this.#strangers.admit(connection, request)) return new Response(null, { status: 429 });
       }
-      const whenSent = () => info.completed.catch(() => {});
-      return connection.owe(handler(request, { peerHost, line, whenSent }));
+      if (!this.#backlogs.admits(connection)) return connection.owe(this.#refusalForBacklog());
+      return connection.owe(this.#answer(connection, request, { peerHost, line }, info));
     }, (error) => connection.owe(this.#answerTo(error)));
+  }
+
+  /** Calls the handler, and tells the backlog how far it is. */
+  #answer(
+    connection: HttpConnection,
+    request: Request,
+    { peerHost, line }: Pick<Exchange, "peerHost" | "line">,
+    info: { readonly completed: Promise<void> },
+  ): Response | Promise<Response> {
+    const { backlog } = connection;
+    const whenSent = () => {
+      backlog.streamingCount++;
+      return info.completed.catch(() => {}).then(() => {
+        backlog.streamingCount--;
+        this.#backlogs.note(connection);
+      });
+    };
+    const answered = () => {
+      backlog.makingCount--;
+      this.#backlogs.note(connection);
+    };
+    const bodyCame = () => void (backlog.isBodyAwaited = false);
+    const answer = this.#options.handler(request, { peerHost, line, whenSent, bodyCame });
+    backlog.admittedCount++;
+    backlog.isBodyAwaited = request.bodyUsed;
+    // Whoever reads a body has counted it. With chunks, the length may be a lie.
+    if (request.bodyUsed && !request.headers.has("transfer-encoding")) {
+      backlog.roomBytes += Number(request.headers.get("content-length")) || 0;
+    }
+    if (answer instanceof Promise) {
+      backlog.makingCount++;
+      answer.then(answered, answered);
+    }
+    this.#backlogs.note(connection);
+    return answer;
+  }
+
+  /** It has no body: a client can hold that back, and Deno would keep the request with it. */
+  #refusalForBacklog(): Response {
+    const { code, status, message, headers } = BACKLOG_REFUSAL;
+    this.#options.onTrouble(code, `http port: answers ${status}: ${message}`);
+    return new Response(null, { status, headers });
   }
 
   #welcome(connection: HttpConnection): void {

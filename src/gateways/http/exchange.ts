@@ -17,6 +17,8 @@ export interface Exchange {
   readonly line: ClientLine;
   /** Resolves when an answer that is a stream has left, or never will. Of other answers Deno does not tell that. */
   whenSent(): Promise<void>;
+  /** Says that the body has been read. What comes after it is then held back until the answer is made. */
+  bodyCame?(): void;
 }
 
 /** Counts long answers until they have left, because a client need not take them. */

@@ -6,6 +6,7 @@
  */
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import type { ConnectionCounts } from "../../node/connection_table.ts";
+import { memorySharesOf } from "../../node/memory_shares.ts";
 import { within } from "../../platform/deno/time_limit.ts";
 import { HttpConnections, type HttpConnectionsOptions } from "./connections.ts";
 import type { Exchange } from "./exchange.ts";
@@ -24,7 +25,9 @@ export interface HttpService {
 /** The address to listen at. By default the limits are those of a configuration that says nothing of them. */
 export type HttpListenerOptions =
   & Pick<HttpConnectionsOptions, "hostname" | "port">
-  & Partial<Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate" | "isKnown">>;
+  & Partial<
+    Pick<HttpConnectionsOptions, "limits" | "onTrouble" | "certificate" | "isKnown" | "backlogBytes">
+  >;
 
 export class HttpListener {
   /** The port that was opened. */
@@ -38,6 +41,7 @@ export class HttpListener {
     this.#service = service;
     this.#connections = new HttpConnections({
       limits: DEFAULT_LIMITS,
+      backlogBytes: memorySharesOf(undefined, 0).httpRequestBytes,
       onTrouble: () => {},
       isKnown: () => true,
       ...options,

@@ -24,8 +24,11 @@ export type ClientSocket = Pick<Deno.Conn, "remoteAddr" | "read" | "write" | "cl
 export interface Gate {
   /** How many bytes may be read next, at least one. A promise holds the client back. */
   room(): number | Promise<number>;
-  /** So many were read, and go to the server unless this call closes the relay. */
-  came(byteCount: number): void;
+  /** These were read, and go to the server unless this call closes the relay. */
+  came(bytes: Uint8Array): void;
+  /** A write to the client begins, and has ended. */
+  writes?(): void;
+  left?(bytes: Uint8Array): void;
 }
 
 export interface RelayUser extends Gate {
@@ -97,7 +100,7 @@ export class Relay {
     // Not before the server reads: it would take all slices in one go.
     served.promise.then(() => this.#carryIn(buffer, first, near.socket, user)).catch(end);
     // The server may close before it has read all. Its last answer must still leave, so only the way out ends the relay.
-    await this.#carryOut(near.socket);
+    await this.#carryOut(near.socket, user);
   }
 
   /** Begins with `count` bytes in `buffer`. Rejects if the socket of the client breaks. */
@@ -115,10 +118,13 @@ export class Relay {
     await near.closeWrite().catch(() => {});
   }
 
-  async #carryOut(near: Deno.Conn): Promise<void> {
+  async #carryOut(near: Deno.Conn, gate: Gate): Promise<void> {
     let buffer: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
     for (let count = await near.read(buffer); count !== null; count = await near.read(buffer)) {
-      await writeAll(this.#socket, buffer.subarray(0, count));
+      const bytes = buffer.subarray(0, count);
+      gate.writes?.();
+      await writeAll(this.#socket, bytes);
+      gate.left?.(bytes);
       buffer = bufferAfter(buffer, count);
     }
   }
@@ -126,7 +132,7 @@ export class Relay {
   /** Reads what the gate lets in. Resolves to the number of bytes; to null at their end. */
   async #read(buffer: Uint8Array, gate: Gate): Promise<number | null> {
     const count = await this.#socket.read(buffer.subarray(0, await gate.room())).catch(asEnd);
-    if (count !== null) gate.came(count);
+    if (count !== null) gate.came(buffer.subarray(0, count));
     return count;
   }
 }

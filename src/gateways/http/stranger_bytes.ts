@@ -21,15 +21,17 @@ export class StrangerBytes<Connection extends object> {
   /** Only those that have asked. The server makes nothing bigger of the bytes before the first request. */
   readonly #counts = new Map<Connection, number>();
   readonly #close: (connection: Connection) => void;
+  readonly #maxBytes: number;
   #allBytes = 0;
 
   /** @param close closes a connection to make room */
-  constructor(close: (connection: Connection) => void) {
+  constructor(close: (connection: Connection) => void, maxBytes = ALL_BYTES) {
+    this.#maxBytes = maxBytes;
     this.#close = close;
   }
 
   get isHalfFull(): boolean {
-    return this.#allBytes > ALL_BYTES / 2;
+    return this.#allBytes > this.#maxBytes / 2;
   }
 
   /** Notes what a stranger has sent so far. If that is too much in all, those go who have sent most. */
@@ -38,7 +40,7 @@ export class StrangerBytes<Connection extends object> {
     const bytes = weightOf(sentBytes, requestCount);
     this.#counts.set(connection, bytes);
     this.#allBytes += bytes;
-    while (this.#allBytes > ALL_BYTES) {
+    while (this.#allBytes > this.#maxBytes) {
       const [most] = [...this.#counts].reduce((a, b) => b[1] > a[1] ? b : a);
       this.forget(most);
       this.#close(most);

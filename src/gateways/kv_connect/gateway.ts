@@ -146,6 +146,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     exchange: Exchange,
   ): Promise<Response> {
     const { line } = exchange;
+    exchange.bodyCame?.();
     switch (call) {
       case "metadata": {
         const { databaseId, clock } = this.#options;

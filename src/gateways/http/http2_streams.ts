@@ -1,0 +1,110 @@
+/**
+ * Follows the frames of a connection of HTTP/2, to know which requests Deno's server still holds. That server does not
+ * tell. Only the heads of the frames are read, and nothing is changed or checked: that is the server's work.
+ *
+ * @module
+ */
+
+const PREFACE = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+const HEAD_BYTES = 9;
+const [DATA, HEADERS, RST_STREAM] = [0, 1, 3];
+const [END_STREAM, PADDED] = [1, 8];
+/** What Deno takes for a frame beside its data. No client cuts a body into frames that are shorter than this. */
+const FRAME_BYTES = 256;
+
+type OnFrame = (type: number, flags: number, stream: number, length: number) => void;
+
+/** Finds the heads of the frames in one direction. */
+class FrameHeads {
+  readonly #head = new DataView(new ArrayBuffer(HEAD_BYTES));
+  readonly #onFrame: OnFrame;
+  #headBytes = 0;
+  #skippedBytes = 0;
+
+  constructor(onFrame: OnFrame) {
+    this.#onFrame = onFrame;
+  }
+
+  read(bytes: Uint8Array): void {
+    const head = this.#head;
+    let at = this.#skippedBytes;
+    while (at < bytes.length) {
+      head.setUint8(this.#headBytes++, bytes[at++] ?? 0);
+      if (this.#headBytes < HEAD_BYTES) continue;
+      this.#headBytes = 0;
+      const length = head.getUint32(0) >>> 8;
+      at += length;
+      this.#onFrame(head.getUint8(3), head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length);
+    }
+    this.#skippedBytes = at - bytes.length;
+  }
+}
+
+export class Http2Streams {
+  /** How many of the open streams have the head of their answer. */
+  answeredCount = 0;
+  readonly #open = new Map<number, { isAnswered: boolean; surplusBytes: number }>();
+  readonly #in = new FrameHeads((...frame) => this.#fromClient(...frame));
+  readonly #out = new FrameHeads((...frame) => this.#fromServer(...frame));
+  /** How much of the preface has come; -1 if something else has. */
+  #prefaceBytes = 0;
+  #lastStream = 0;
+  #surplusBytes = 0;
+
+  get isHttp2(): boolean {
+    return this.#prefaceBytes === PREFACE.length;
+  }
+
+  /** The requests whose answers have not left to their end. */
+  get openCount(): number {
+    return this.#open.size;
+  }
+
+  /** What Deno may keep of frames that no request needs: tiny ones, and those that come after the answer has begun. */
+  get surplusBytes(): number {
+    // A stream counts too. The server does not end those that come after its goodbye.
+    return this.#surplusBytes + this.#open.size * FRAME_BYTES;
+  }
+
+  came(bytes: Uint8Array): void {
+    let at = 0;
+    while (at < bytes.length && this.#prefaceBytes >= 0 && !this.isHttp2) {
+      this.#prefaceBytes = bytes[at++] === PREFACE[this.#prefaceBytes] ? this.#prefaceBytes + 1 : -1;
+    }
+    if (this.isHttp2) this.#in.read(bytes.subarray(at));
+  }
+
+  left(bytes: Uint8Array): void {
+    if (this.isHttp2) this.#out.read(bytes);
+  }
+
+  #fromClient(type: number, flags: number, id: number, length: number): void {
+    if (type === RST_STREAM) return this.#end(id);
+    if (type === HEADERS && id > this.#lastStream) {
+      this.#open.set(this.#lastStream = id, { isAnswered: false, surplusBytes: 0 });
+    }
+    const stream = this.#open.get(id);
+    if (type !== DATA || stream === undefined) return;
+    // Padding can make an empty frame look long.
+    const isTiny = (length < FRAME_BYTES || (flags & PADDED) !== 0) && (flags & END_STREAM) === 0;
+    const bytes = stream.isAnswered || isTiny ? FRAME_BYTES + length : 0;
+    stream.surplusBytes += bytes;
+    this.#surplusBytes += bytes;
+  }
+
+  #fromServer(type: number, flags: number, id: number, _length: number): void {
+    if (type === RST_STREAM || (type <= HEADERS && (flags & END_STREAM) !== 0)) return this.#end(id);
+    const stream = this.#open.get(id);
+    if (type !== HEADERS || stream === undefined || stream.isAnswered) return;
+    stream.isAnswered = true;
+    this.answeredCount++;
+  }
+
+  #end(id: number): void {
+    const stream = this.#open.get(id);
+    if (stream === undefined) return;
+    this.#open.delete(id);
+    this.#surplusBytes -= stream.surplusBytes;
+    if (stream.isAnswered) this.answeredCount--;
+  }
+}
