@@ -88,8 +88,8 @@ function troubleOf(attempt: Attempt, atMs: number): Trouble | undefined {
     return { kind: "noLeader", text: ` names node ${response.leader}`, atMs };
   }
   if (response.type !== "ErrorResponse") return undefined;
-  if (response.code === "noLeader") return { kind: "noLeader", text: " knows no leader", atMs };
   const { code, message, reason } = response;
+  if (code === "noLeader") return { kind: "noLeader", text: " knows no leader", atMs };
   if (code !== "noSpace") return { kind: "refused", text: `: ${message}`, atMs };
   return reason === ""
     ? { kind: "noSpace", text: " has no room", atMs }

@@ -124,9 +124,7 @@ function statusFrom(
     uptimeMs: host?.uptimeMs ?? null,
     keys: host === undefined ? null : keyCountOf(host),
     bytes: host?.dataBytes ?? null,
-    freeBytes: host === undefined || (host.freeBytes === 0 && writeObstacle !== "noSpace")
-      ? null
-      : host.freeBytes,
+    freeBytes: host === undefined ? null : freeBytesOf(host, writeObstacle),
     writeObstacle,
   };
 }
@@ -165,3 +163,11 @@ const UNREACHABLE: Omit<NodeStatus, "node"> = {
   freeBytes: null,
   writeObstacle: null,
 };
+
+/** The room on a node's disk; null if it cannot be known. A node says 0 for that too, so 0 counts only on a full disk. */
+export function freeBytesOf(
+  { freeBytes }: { readonly freeBytes: number },
+  obstacle: WriteObstacle,
+): number | null {
+  return freeBytes === 0 && obstacle !== "noSpace" ? null : freeBytes;
+}

@@ -8,7 +8,7 @@ import type { ClusterAdviser } from "../explanation/advice.ts";
 import { ClusterView, isLong, isSilent, silentFollowersOf } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
-import { keyCountOf } from "../explanation/node_status.ts";
+import { freeBytesOf, keyCountOf } from "../explanation/node_status.ts";
 import { reasonText } from "../explanation/phrases.ts";
 import { type Silence, SILENCES } from "../explanation/silence.ts";
 import type { NodeAnswer } from "./asked_node.ts";
@@ -136,7 +136,7 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
     isOld: isLong(sight.ageMs, report) && sight.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
     keyCount: keyCountOf(host),
     dataBytes: host.dataBytes,
-    freeBytes: host.freeBytes === 0 && writeObstacle !== "noSpace" ? null : host.freeBytes,
+    freeBytes: freeBytesOf(host, writeObstacle),
     writeObstacle,
     waitingWrites: report.waitingWrites,
     waitingReads: readsUnconfirmed + readsUnapplied,

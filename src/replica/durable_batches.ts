@@ -1,9 +1,10 @@
 /**
  * Brings what Raft has to keep to the disk, in order.
  *
- * A node waits out a full disk, and the other obstacles after which nothing was written. A batch that found no room stays here, and the node tries it
- * again. Nothing that depends on it leaves the node meanwhile, because the server is not told that it is durable. So a
- * node without room promises nothing, answers reads as long as it leads, and goes on by itself when there is room.
+ * A node waits out a full disk, and the other obstacles after which nothing was written. A batch that met one stays
+ * here, and the node tries it again. Nothing that depends on it leaves the node meanwhile, because the server is not
+ * told that it is durable. So such a node promises nothing, answers reads as long as it leads, and goes on by itself
+ * when the obstacle is gone.
  *
  * @module
  */

@@ -9,13 +9,9 @@
  * @module
  */
 import type { Socket, SocketConstructorOpts } from "node:net";
+import { builtIn } from "./built_in_modules.ts";
 import { ListenError } from "./listen.ts";
 import { closeQuietly } from "./socket_stream.ts";
-
-/** Loads a module of Node. Only a node with TLS needs them: no command should wait for that. */
-export function builtIn(name: `node:${string}`): unknown {
-  return Reflect.get(globalThis, "process").getBuiltinModule(name);
-}
 
 interface TcpBinding {
   readonly constants: { readonly SOCKET: number };

@@ -8,7 +8,8 @@
  */
 import type { Server, Socket } from "node:net";
 import { limitTlsIntake } from "../../../packraft/mod.ts";
-import { builtIn, socketMaker, tlsSocketOver } from "./net_socket.ts";
+import { builtIn } from "./built_in_modules.ts";
+import { socketMaker, tlsSocketOver } from "./net_socket.ts";
 import { NetStream } from "./net_stream.ts";
 
 /** A certificate and its key, in PEM. */
