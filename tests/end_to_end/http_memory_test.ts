@@ -40,10 +40,13 @@ async function figureOf(
   );
 }
 
-function untilNothingCounts(node: NodeProcess): Promise<unknown> {
+function untilNothingCounts(
+  node: NodeProcess,
+  shares = ["http_answers", "http_requests", "http_watches"],
+): Promise<unknown> {
   return eventually("shares that are empty", PATIENCE_MS, async () => {
-    return await figureOf(node, "bytes", "http_answers") + await figureOf(node, "bytes", "http_requests") ===
-      0;
+    const figures = await Promise.all(shares.map((share) => figureOf(node, "bytes", share)));
+    return figures.every((bytes) => bytes === 0);
   });
 }
 
@@ -66,8 +69,10 @@ testOnProcesses("a watch of long values gets each frame whole", async () => {
     assertEquals(await next(), keys.map(valueOf));
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(valueOf)]);
-    await untilNothingCounts(node);
+    await untilNothingCounts(node, ["http_answers", "http_requests"]);
+    assertEquals(await figureOf(node, "bytes", "http_watches"), 64 * 1024);
     await frames.cancel();
+    await untilNothingCounts(node);
   });
 });
 

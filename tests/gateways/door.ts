@@ -5,7 +5,7 @@
  */
 import { AccessPolicy, type Grant } from "../../src/access/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
-import { memorySharesOf } from "../../src/node/mod.ts";
+import { type MemoryShares, memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
 import type { Exchange } from "../../src/gateways/http/mod.ts";
 import { type Clock, KvConnectGateway } from "../../src/gateways/kv_connect/mod.ts";
@@ -49,12 +49,12 @@ export class Door {
   readonly watchersGone = Promise.withResolvers<void>();
 
   /** @param access who may use it; by default everybody on this machine */
-  constructor(readonly access = new AccessPolicy()) {
+  constructor(readonly access = new AccessPolicy(), shares: Partial<MemoryShares> = {}) {
     this.gateway = new KvConnectGateway({
       callers: new Callers(access),
       storeFor: () => this.store,
       databaseId: DATABASE_ID,
-      shares: memorySharesOf(undefined, 0),
+      shares: { ...memorySharesOf(undefined, 0), ...shares },
       limits: DEFAULT_LIMITS,
       clock: this.clock,
     });

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
-import { Door } from "./door.ts";
+import { accessWith, bytesOf, Door } from "./door.ts";
 
 const WATCH_A = "0a05 0a03026100";
 const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
@@ -119,7 +119,40 @@ Deno.test("a watch that is ended before it has begun gets an answer after which 
   await settled();
   door.store.failure = new NotDoneError("nobody leads");
   door.clock.pass(5_000);
-  assertEquals((await answer).status, 503);
+  assertEquals([(await answer).status, countedBytesOf(door)], [503, 0]);
+});
+
+function countedBytesOf(door: Door): number | undefined {
+  return door.gateway.memory.find(({ share }) => share === "http_watches")?.bytes;
+}
+
+Deno.test("the watches of all tokens have one room, and each token has a few beyond it", async () => {
+  const door = new Door(accessWith({ first: "read", second: "read" }), { httpAnswerBytes: 1024 * 1024 });
+  const ask = (token: string) =>
+    door.respond("/kv/watch", bytesOf(WATCH_A), { authorization: `Bearer ${token}` });
+  const countUntilRefused = async (token: string) => {
+    let count = 0;
+    while (count < 1_000 && (await ask(token)).ok) count++;
+    return count;
+  };
+  assertEquals([await countUntilRefused("first"), await countUntilRefused("second")], [128, 64]);
+  const refusal = await ask("first");
+  assertEquals(refusal.status, 503);
+  assertMatch(await refusal.text(), /more than 128 watches; .* raise limits\.memory_bytes$/);
+  door.watchersGone.resolve();
+  await settled();
+  assertEquals([countedBytesOf(door), (await ask("first")).status], [0, 200]);
+});
+
+Deno.test("a watch that the node has ended counts until its answer has left", async () => {
+  const door = new Door();
+  await watching(door);
+  door.gateway.close();
+  await settled();
+  assertEquals([door.store.watchCount, countedBytesOf(door)], [0, 64 * 1024]);
+  door.watchersGone.resolve();
+  await settled();
+  assertEquals(countedBytesOf(door), 0);
 });
 
 Deno.test("a new watch does not begin with a read that is older than itself", async () => {

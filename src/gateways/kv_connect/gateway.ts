@@ -26,6 +26,7 @@ import { answerRead } from "./reads.ts";
 import { badRequest, refusalOf } from "./refusals.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
 import { type Visitor, Visitors, type VisitorsOptions } from "./visitors.ts";
+import { WatchRoom } from "./watch_room.ts";
 import { answerWrite } from "./writes.ts";
 
 const DATA_VERSIONS = ["2", "3"];
@@ -34,6 +35,8 @@ const DATA_VERSIONS = ["2", "3"];
  * quarter dearer, and Deno itself keeps almost this much for each answer that is not taken.
  */
 const SHORT_ANSWER_BYTES = 16 * 1024;
+/** The room for watches, in shares. One share would hold only 512 of them. */
+const WATCH_SHARES = 8;
 const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
@@ -52,6 +55,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #visitors: Visitors;
   readonly #bodies: BodyReader;
   readonly #answers: OwedAnswers;
+  readonly #watchRoom: WatchRoom;
   /** Kept because most requests have the same path as the one before. */
   #lastPath = "";
   #lastRoute: Route | undefined;
@@ -61,7 +65,8 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#options = options;
     this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
     this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
-    this.#visitors = new Visitors(options, this.#answers);
+    this.#watchRoom = new WatchRoom(WATCH_SHARES * shares.httpAnswerBytes);
+    this.#visitors = new Visitors(options, { answers: this.#answers, room: this.#watchRoom });
   }
 
   /** The memory that clients make this gateway hold. */
@@ -70,6 +75,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     return [
       { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
       { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
+      { share: "http_watches", bytes: this.#watchRoom.bytes, limitBytes: this.#watchRoom.limitBytes },
     ];
   }
 

@@ -8,9 +8,8 @@ import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import type { CallerRequest, Callers } from "../callers.ts";
 import { Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
-import type { OwedAnswers } from "./owed_answers.ts";
 import type { ConnectStore } from "./store.ts";
-import { Watches } from "./watches.ts";
+import { Watches, type WatchLimits } from "./watches.ts";
 
 export interface Visitor {
   readonly identity: Identity;
@@ -27,13 +26,13 @@ export interface VisitorsOptions {
 
 export class Visitors {
   readonly #options: VisitorsOptions;
-  readonly #answers: OwedAnswers;
+  readonly #watchLimits: WatchLimits;
   readonly #known = new Map<Identity, Visitor>();
   readonly #forget: () => void;
 
-  constructor(options: VisitorsOptions, answers: OwedAnswers) {
+  constructor(options: VisitorsOptions, watchLimits: WatchLimits) {
     this.#options = options;
-    this.#answers = answers;
+    this.#watchLimits = watchLimits;
     this.#forget = options.callers.access.onChange(() => this.#endUnknown());
   }
 
@@ -74,7 +73,7 @@ export class Visitors {
   #welcome(identity: Identity, token: string): Visitor {
     const { callers, clock, storeFor } = this.#options;
     const store = storeFor(callers.access.isOpen ? undefined : token);
-    const visitor = { identity, store, watches: new Watches(store, this.#answers, clock) };
+    const visitor = { identity, store, watches: new Watches(store, this.#watchLimits, clock) };
     this.#known.set(identity, visitor);
     return visitor;
   }

@@ -16,10 +16,10 @@ import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
 import { badRequest } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
+import type { WatchRoom } from "./watch_room.ts";
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
-const MAX_WATCHES = 10_000;
 /**
  * Deno's client has one connection, and Deno's server lets that carry 200 requests. If all were watches, every other
  * call would wait for ever, without a word. A proxy opens another connection instead.
@@ -33,10 +33,16 @@ const NO_FRAME = new Uint8Array();
 /** How often a node with watches checks that it would hear of changes. */
 const CHECK_MS = 5_000;
 
-/** All watches of one node. */
+/** What the watches of all tokens share. */
+export interface WatchLimits {
+  readonly answers: OwedAnswers;
+  readonly room: WatchRoom;
+}
+
+/** All watches of one token at one node. */
 export class Watches {
   readonly #store: ConnectStore;
-  readonly #answers: OwedAnswers;
+  readonly #limits: WatchLimits;
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
@@ -45,9 +51,9 @@ export class Watches {
   #cancelCheck: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(store: ConnectStore, answers: OwedAnswers, clock: Clock) {
+  constructor(store: ConnectStore, limits: WatchLimits, clock: Clock) {
     this.#store = store;
-    this.#answers = answers;
+    this.#limits = limits;
     this.#clock = clock;
     this.#pace = new FramePace(clock);
   }
@@ -68,15 +74,14 @@ export class Watches {
         `Too many watches on one connection (max ${MAX_WATCHES_PER_LINE}); open another Kv for more`,
       );
     }
-    if (this.#isClosed || this.#bodies.size >= MAX_WATCHES) {
-      throw new Refusal("overloaded", "this node takes no more watches at the moment");
-    }
+    if (this.#isClosed) throw new Refusal("overloaded", "this node takes no more watches at the moment");
+    const giveBack = this.#limits.room.take(this);
     this.#count(line, 1);
     const shared = this.#sharedBy(space, keys);
     const body = new WatchBody(shared, {
       pace: this.#pace,
       clock: this.#clock,
-      answers: this.#answers,
+      answers: this.#limits.answers,
       line,
       ended: () => {
         if (this.#bodies.delete(body)) this.#count(line, -1);
@@ -90,10 +95,15 @@ export class Watches {
       // If this node has ended it meanwhile, the error says only that. Clients do not try again after such a one.
       const wasEnded = shared.isOver;
       body.end();
+      giveBack();
       throw wasEnded ? new NotDoneError("this node cannot begin a watch at the moment") : error;
     }
-    // Deno neither reads nor cancels the body if the connection has gone by now.
-    void whenSent().then(() => body.cancel());
+    void whenSent().then(() => {
+      // Deno neither reads nor cancels the body if the connection has gone by now.
+      body.cancel();
+      // Not when the watch ends: Deno keeps its answer until the client has taken the rest.
+      giveBack();
+    });
     return body.stream;
   }
 
