@@ -42,7 +42,7 @@ async function figureOf(
 
 function untilNothingCounts(
   node: NodeProcess,
-  shares = ["http_answers", "http_requests", "http_watches"],
+  shares = ["http_answers", "http_requests", "http_watches", "http_frames"],
 ): Promise<unknown> {
   return eventually("shares that are empty", PATIENCE_MS, async () => {
     const figures = await Promise.all(shares.map((share) => figureOf(node, "bytes", share)));
@@ -69,7 +69,7 @@ testOnProcesses("a watch of long values gets each frame whole", async () => {
     assertEquals(await next(), keys.map(valueOf));
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(valueOf)]);
-    await untilNothingCounts(node, ["http_answers", "http_requests"]);
+    await untilNothingCounts(node, ["http_answers", "http_requests", "http_frames"]);
     assertEquals(await figureOf(node, "bytes", "http_watches"), 64 * 1024);
     await frames.cancel();
     await untilNothingCounts(node);
@@ -101,3 +101,31 @@ for (const [what, request] of Object.entries(UNREAD)) {
     });
   });
 }
+
+testOnProcesses(
+  "short frames that nobody reads stay within their room, and stop no other watch",
+  async () => {
+    await withDatabase(async (kv, node) => {
+      const [connections, frameBytes] = [4, 64 * 1024];
+      const limitBytes = await figureOf(node, "limit_bytes", "http_frames");
+      {
+        using deaf = await DeafClients.at(node.address.httpPort ?? 0);
+        for (let count = 0; count < connections; count++) {
+          await deaf.connect(Array(190).fill(watchOf(["k0"])));
+        }
+        await eventually("a room that is full", PATIENCE_MS, async () => {
+          return await figureOf(node, "bytes", "http_frames") > limitBytes - frameBytes;
+        });
+        const watches = KEYS.slice(0, 10).map((key) => kv.watch([[key]]).getReader());
+        const values = await Promise.all(
+          watches.map(async (frames) => (await frames.read()).value?.[0]?.value),
+        );
+        assertEquals(values, KEYS.slice(0, 10).map(valueOf));
+        await Promise.all(watches.map((frames) => frames.cancel()));
+        const mostBytes = limitBytes + (connections + 1) * 2 * frameBytes;
+        assertLessOrEqual(await figureOf(node, "bytes", "http_frames"), mostBytes);
+      }
+      await untilNothingCounts(node);
+    });
+  },
+);

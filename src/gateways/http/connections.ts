@@ -16,7 +16,7 @@ import { type SecureSocket, type ServerCertificate, TlsAcceptor } from "../../pl
 import { Backlogs } from "./backlogs.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
-import type { Exchange } from "./exchange.ts";
+import type { ClientLine, Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { Refusal } from "./refusal.ts";
 import { sentence } from "./route.ts";
@@ -189,7 +189,13 @@ export class HttpConnections {
     const { isKnown } = this.#options;
     // Not what the server says: to it every client is on this machine.
     const peerHost = connection.stream.remoteHost;
-    const line = { closeAsStalled: (why: string) => this.#table.closeAs("stalled", connection, why) };
+    const { streams } = connection.backlog;
+    const line: ClientLine = {
+      closeAsStalled: (why) => this.#table.closeAs("stalled", connection, why),
+      get outflow() {
+        return streams.isHttp2 ? streams : undefined;
+      },
+    };
     connection.server = this.#serve(far, (request, info) => {
       // Deno still hands over what it had read. No answer would arrive, and the client would send its write again.
       if (connection.isClosed) return new Response(null, { status: 503 });

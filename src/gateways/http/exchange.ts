@@ -4,10 +4,20 @@
  * @module
  */
 
+/** How far a client of HTTP/2 has come with its answers. */
+export interface Outflow {
+  /** How much has left of the bodies that have not ended. */
+  readonly takenBytes: number;
+  /** Is called when that may have changed. */
+  onTaken: (() => void) | undefined;
+}
+
 /** The connection of a client. All its requests have the same object. */
 export interface ClientLine {
   /** Closes it because its client takes no answers, and logs why. */
   closeAsStalled(why: string): void;
+  /** Undefined with HTTP/1.1. */
+  readonly outflow?: Outflow | undefined;
 }
 
 /** One request and its answer. */

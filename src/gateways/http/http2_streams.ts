@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { Outflow } from "./exchange.ts";
 
 const PREFACE = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 const HEAD_BYTES = 9;
@@ -40,10 +41,12 @@ class FrameHeads {
   }
 }
 
-export class Http2Streams {
+export class Http2Streams implements Outflow {
   /** How many of the open streams have the head of their answer. */
   answeredCount = 0;
-  readonly #open = new Map<number, { isAnswered: boolean; surplusBytes: number }>();
+  takenBytes = 0;
+  onTaken: (() => void) | undefined;
+  readonly #open = new Map<number, { isAnswered: boolean; surplusBytes: number; takenBytes: number }>();
   readonly #in = new FrameHeads((...frame) => this.#fromClient(...frame));
   readonly #out = new FrameHeads((...frame) => this.#fromServer(...frame));
   /** How much of the preface has come; -1 if something else has. */
@@ -75,13 +78,15 @@ export class Http2Streams {
   }
 
   left(bytes: Uint8Array): void {
-    if (this.isHttp2) this.#out.read(bytes);
+    if (!this.isHttp2) return;
+    this.#out.read(bytes);
+    this.onTaken?.();
   }
 
   #fromClient(type: number, flags: number, id: number, length: number): void {
     if (type === RST_STREAM) return this.#end(id);
     if (type === HEADERS && id > this.#lastStream) {
-      this.#open.set(this.#lastStream = id, { isAnswered: false, surplusBytes: 0 });
+      this.#open.set(this.#lastStream = id, { isAnswered: false, surplusBytes: 0, takenBytes: 0 });
     }
     const stream = this.#open.get(id);
     if (type !== DATA || stream === undefined) return;
@@ -92,12 +97,17 @@ export class Http2Streams {
     this.#surplusBytes += bytes;
   }
 
-  #fromServer(type: number, flags: number, id: number, _length: number): void {
+  #fromServer(type: number, flags: number, id: number, length: number): void {
     if (type === RST_STREAM || (type <= HEADERS && (flags & END_STREAM) !== 0)) return this.#end(id);
     const stream = this.#open.get(id);
-    if (type !== HEADERS || stream === undefined || stream.isAnswered) return;
-    stream.isAnswered = true;
-    this.answeredCount++;
+    if (stream === undefined) return;
+    if (type === DATA) {
+      stream.takenBytes += length;
+      this.takenBytes += length;
+    } else if (type === HEADERS && !stream.isAnswered) {
+      stream.isAnswered = true;
+      this.answeredCount++;
+    }
   }
 
   #end(id: number): void {
@@ -105,6 +115,7 @@ export class Http2Streams {
     if (stream === undefined) return;
     this.#open.delete(id);
     this.#surplusBytes -= stream.surplusBytes;
+    this.takenBytes -= stream.takenBytes;
     if (stream.isAnswered) this.answeredCount--;
   }
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export type { AnswerCounter, ClientLine, Exchange } from "./exchange.ts";
+export type { AnswerCounter, ClientLine, Exchange, Outflow } from "./exchange.ts";
 export { fewAtOnce } from "./few_at_once.ts";
 export { type Databases, FrontDoor, pathOf } from "./front_door.ts";
 export { AccessGuard, type Guard } from "./guard.ts";

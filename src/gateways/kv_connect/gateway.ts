@@ -20,6 +20,7 @@ import {
   Refusal,
 } from "../http/mod.ts";
 import { BodyReader, type CountMore } from "./bodies.ts";
+import { FrameRoom } from "./frame_room.ts";
 import { metadataFor } from "./metadata.ts";
 import { OwedAnswer, OwedAnswers } from "./owed_answers.ts";
 import { answerRead } from "./reads.ts";
@@ -56,6 +57,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #bodies: BodyReader;
   readonly #answers: OwedAnswers;
   readonly #watchRoom: WatchRoom;
+  readonly #frames: FrameRoom;
   /** Kept because most requests have the same path as the one before. */
   #lastPath = "";
   #lastRoute: Route | undefined;
@@ -66,7 +68,12 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
     this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
     this.#watchRoom = new WatchRoom(WATCH_SHARES * shares.httpAnswerBytes);
-    this.#visitors = new Visitors(options, { answers: this.#answers, room: this.#watchRoom });
+    this.#frames = new FrameRoom(shares.httpAnswerBytes);
+    this.#visitors = new Visitors(options, {
+      answers: this.#answers,
+      frames: this.#frames,
+      room: this.#watchRoom,
+    });
   }
 
   /** The memory that clients make this gateway hold. */
@@ -76,6 +83,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
       { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
       { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
       { share: "http_watches", bytes: this.#watchRoom.bytes, limitBytes: this.#watchRoom.limitBytes },
+      { share: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
     ];
   }
 

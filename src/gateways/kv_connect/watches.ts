@@ -11,6 +11,7 @@ import { type ClientLine, type Exchange, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
 import { FramePace } from "./frame_pace.ts";
+import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "./frame_room.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
 import { badRequest } from "./refusals.ts";
@@ -27,8 +28,6 @@ const PING_MS = 5_000;
 const MAX_WATCHES_PER_LINE = 190;
 /** Deno may hand over a request before it tells of the watches that the client has cancelled earlier. */
 const CANCEL_MS = 250;
-/** Deno takes this much of a stream at once in any case. Longer frames are counted until it has taken all of them. */
-const SHORT_FRAME_BYTES = 64 * 1024;
 const NO_FRAME = new Uint8Array();
 /** How often a node with watches checks that it would hear of changes. */
 const CHECK_MS = 5_000;
@@ -36,6 +35,7 @@ const CHECK_MS = 5_000;
 /** What the watches of all tokens share. */
 export interface WatchLimits {
   readonly answers: OwedAnswers;
+  readonly frames: FrameRoom;
   readonly room: WatchRoom;
 }
 
@@ -81,7 +81,7 @@ export class Watches {
     const body = new WatchBody(shared, {
       pace: this.#pace,
       clock: this.#clock,
-      answers: this.#limits.answers,
+      limits: this.#limits,
       line,
       ended: () => {
         if (this.#bodies.delete(body)) this.#count(line, -1);
@@ -149,7 +149,7 @@ export class Watches {
 interface WatchBodyParts {
   readonly pace: FramePace;
   readonly clock: Clock;
-  readonly answers: OwedAnswers;
+  readonly limits: WatchLimits;
   readonly line: ClientLine;
   readonly ended: () => void;
 }
@@ -160,6 +160,7 @@ class WatchBody {
   readonly #shared: SharedWatch;
   readonly #parts: WatchBodyParts;
   readonly #leave: () => void;
+  readonly #outlet: Outlet;
   /** The versions in the last frame. */
   #versions: string | undefined;
   /** The count of changes that the last frame includes. */
@@ -174,11 +175,13 @@ class WatchBody {
     this.#shared = shared;
     this.#parts = parts;
     this.#leave = shared.join(() => this.#wake?.());
+    this.#outlet = parts.limits.frames.outletOn(parts.line.outflow, () => this.#wake?.());
     this.stream = new ReadableStream({
       pull: async (controller) => {
         const piece = await this.#nextPiece();
-        if (this.#isCancelled) this.#leaving?.settle();
-        else if (piece === undefined) controller.close();
+        if (this.#isCancelled) return this.#leaving?.settle();
+        this.#outlet.handOver(piece?.length ?? 0);
+        if (piece === undefined) controller.close();
         else controller.enqueue(piece);
       },
       cancel: () => this.cancel(),
@@ -189,6 +192,7 @@ class WatchBody {
   cancel(): void {
     this.#isCancelled = true;
     this.#leaving?.settle();
+    this.#outlet.close();
     this.end();
   }
 
@@ -219,9 +223,10 @@ class WatchBody {
   async #nextFrame(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
     try {
       while (!this.#isOver && !this.#shared.isOver) {
-        if (this.#changeCount !== this.#shared.changeCount) {
+        if (this.#changeCount !== this.#shared.changeCount && this.#outlet.mayMake()) {
           const frame = await this.#frameOfChange();
           if (frame !== undefined) return frame;
+          this.#outlet.handOver(0);
         } else if (!await this.#isWokenWithin(PING_MS)) return PING;
       }
     } catch {
@@ -233,7 +238,7 @@ class WatchBody {
 
   /** Undefined if the client has seen this state. */
   async #frameOfChange(): Promise<Uint8Array<ArrayBuffer> | OwedAnswer | undefined> {
-    const { answers, line, pace } = this.#parts;
+    const { limits: { answers }, line, pace } = this.#parts;
     const before = this.#versions;
     const frame = await answers.make(line, SHORT_FRAME_BYTES, async () => {
       await pace.turn();

@@ -1,0 +1,85 @@
+/** The room for frames of watches that have not left: who may make one, and who is woken. */
+import { assertEquals } from "@std/assert";
+import type { Outflow } from "../../src/gateways/http/mod.ts";
+import {
+  FrameRoom,
+  type Outlet,
+  SHORT_FRAME_BYTES as FRAME,
+} from "../../src/gateways/kv_connect/frame_room.ts";
+
+/** A connection of HTTP/2 whose client takes what the test says. */
+class Line implements Outflow {
+  takenBytes = 0;
+  onTaken: (() => void) | undefined;
+  /** The names of the watches that were woken. */
+  readonly woken: string[] = [];
+
+  constructor(readonly room: FrameRoom) {}
+
+  watch(name = ""): Outlet {
+    return this.room.outletOn(this, () => this.woken.push(name));
+  }
+
+  /** A new watch that has handed over a frame. */
+  sent(byteCount: number): Outlet {
+    const watch = this.watch();
+    assertEquals(watch.mayMake(), true);
+    watch.handOver(byteCount);
+    this.woken.length = 0;
+    return watch;
+  }
+
+  take(byteCount: number): void {
+    this.takenBytes += byteCount;
+    this.onTaken?.();
+  }
+}
+
+Deno.test("a frame counts as a long one while it is made, then with its length, until it has left", () => {
+  const room = new FrameRoom(4 * FRAME);
+  const line = new Line(room);
+  const watch = line.watch();
+  assertEquals([watch.mayMake(), watch.mayMake(), room.bytes], [true, true, FRAME]);
+  watch.handOver(100);
+  assertEquals(room.bytes, 100);
+  line.take(60);
+  assertEquals(room.bytes, 40);
+  // Of another answer.
+  line.take(1_000);
+  assertEquals(room.bytes, 0);
+});
+
+Deno.test("a change that all watch begins no more frames than the room holds", () => {
+  const line = new Line(new FrameRoom(4 * FRAME));
+  const watches = Array.from({ length: 190 }, () => line.watch());
+  assertEquals(watches.filter((watch) => watch.mayMake()).length, 4);
+  for (const watch of watches.slice(0, 4)) watch.handOver(FRAME);
+  assertEquals(watches.filter((watch) => watch.mayMake()).length, 0);
+});
+
+Deno.test("with the room full, a client that reads gets its frames one by one, in their order", () => {
+  const room = new FrameRoom(4 * FRAME);
+  for (let count = 0; count < 4; count++) new Line(room).sent(FRAME);
+  const line = new Line(room);
+  line.sent(FRAME);
+  const [first, second] = [line.watch("first"), line.watch("second")];
+  assertEquals([first.mayMake(), second.mayMake()], [false, false]);
+  line.take(FRAME);
+  assertEquals([line.woken, first.mayMake(), second.mayMake()], [["first"], true, false]);
+  // It had nothing new to say.
+  first.handOver(0);
+  assertEquals([line.woken, second.mayMake()], [["first", "second"], true]);
+});
+
+Deno.test("a watch beside a paused one goes on as soon as others give room back", () => {
+  const room = new FrameRoom(4 * FRAME);
+  const line = new Line(room);
+  line.sent(2 * FRAME);
+  const deaf = new Line(room).sent(2 * FRAME);
+  const [gone, watch] = [line.watch("gone"), line.watch("waiting")];
+  assertEquals([gone.mayMake(), watch.mayMake()], [false, false]);
+  gone.close();
+  deaf.close();
+  deaf.close();
+  assertEquals([line.woken, watch.mayMake(), room.bytes], [["waiting"], true, 3 * FRAME]);
+});
