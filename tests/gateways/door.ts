@@ -41,6 +41,13 @@ export class ManualClock implements Clock {
   }
 }
 
+interface Sending {
+  readonly method?: string;
+  readonly peerHost?: string;
+  /** By default each request has a connection of its own. */
+  readonly exchange?: Exchange;
+}
+
 export class Door {
   readonly store = new MachineStore();
   readonly clock = new ManualClock();
@@ -76,7 +83,7 @@ export class Door {
     path: string,
     body: BodyInit | null,
     headers: Readonly<Record<string, string | null>> = {},
-    { method = "POST", peerHost = LOOPBACK } = {},
+    { method = "POST", peerHost = LOOPBACK, exchange = exchangeWith(peerHost) }: Sending = {},
   ): Promise<Response> {
     const all = new Headers({
       authorization: "Bearer x",
@@ -93,7 +100,7 @@ export class Door {
       ...(method === "POST" ? { body } : {}),
     });
     const endless = path.endsWith("/watch") ? { whenSent: () => this.watchersGone.promise } : {};
-    return this.gateway.answer(request, { ...exchangeWith(peerHost), ...endless });
+    return this.gateway.answer(request, { ...exchange, ...endless });
   }
 }
 

@@ -14,7 +14,7 @@ const MAX_BODY_BYTES = 2_000_000;
 const RESERVED_PART = 1 / 4;
 const SHORT_BODY_BYTES = 4 * 1024;
 /** What a request takes beside its body: in Deno's server, in this gateway and in its client. */
-const REQUEST_BYTES = 8 * 1024;
+export const REQUEST_BYTES = 8 * 1024;
 /** One timer checks all bodies, at this interval. A timer for each would cost more than a short body does. */
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;

@@ -19,15 +19,15 @@ import {
   pathOf,
   Refusal,
 } from "../http/mod.ts";
-import { BodyReader, type CountMore } from "./bodies.ts";
+import { BodyReader, type CountMore, REQUEST_BYTES } from "./bodies.ts";
 import { FrameRoom } from "./frame_room.ts";
 import { metadataFor } from "./metadata.ts";
 import { OwedAnswer, OwedAnswers } from "./owed_answers.ts";
+import { Places } from "./places.ts";
 import { answerRead } from "./reads.ts";
 import { badRequest, refusalOf } from "./refusals.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
 import { type Visitor, Visitors, type VisitorsOptions } from "./visitors.ts";
-import { WatchRoom } from "./watch_room.ts";
 import { answerWrite } from "./writes.ts";
 
 const DATA_VERSIONS = ["2", "3"];
@@ -36,8 +36,17 @@ const DATA_VERSIONS = ["2", "3"];
  * quarter dearer, and Deno itself keeps almost this much for each answer that is not taken.
  */
 const SHORT_ANSWER_BYTES = 16 * 1024;
+/** What a watch takes, even of a key without a value. Three quarters of it are in Deno's server (decision 0064). */
+const WATCH_BYTES = 64 * 1024;
 /** The room for watches, in shares. One share would hold only 512 of them. */
 const WATCH_SHARES = 8;
+/** A token may have so many watches in any case. */
+const OWN_WATCHES = 64;
+/**
+ * Reads may have this part of the share for requests, and one on each connection. Those with long answers wait for
+ * seconds, so clients that never read would else leave no room for a write.
+ */
+const READS_PART = 1 / 2;
 const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
@@ -56,7 +65,8 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #visitors: Visitors;
   readonly #bodies: BodyReader;
   readonly #answers: OwedAnswers;
-  readonly #watchRoom: WatchRoom;
+  readonly #reads: Places;
+  readonly #watches: Places;
   readonly #frames: FrameRoom;
   /** Kept because most requests have the same path as the one before. */
   #lastPath = "";
@@ -67,12 +77,13 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#options = options;
     this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
     this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
-    this.#watchRoom = new WatchRoom(WATCH_SHARES * shares.httpAnswerBytes);
+    this.#reads = new Places(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, 1);
+    this.#watches = new Places(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, OWN_WATCHES);
     this.#frames = new FrameRoom(shares.httpAnswerBytes);
     this.#visitors = new Visitors(options, {
       answers: this.#answers,
       frames: this.#frames,
-      room: this.#watchRoom,
+      places: this.#watches,
     });
   }
 
@@ -82,7 +93,11 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     return [
       { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
       { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
-      { share: "http_watches", bytes: this.#watchRoom.bytes, limitBytes: this.#watchRoom.limitBytes },
+      {
+        share: "http_watches",
+        bytes: this.#watches.count * WATCH_BYTES,
+        limitBytes: this.#watches.maxCount * WATCH_BYTES,
+      },
       { share: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
     ];
   }
@@ -168,11 +183,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
       }
       case "snapshot_read":
-        return await this.countedAnswer(
-          exchange,
-          MESSAGE_HEADERS,
-          () => answerRead(store, identity, space, body),
-        );
+        return await this.#answerToRead(exchange, () => answerRead(store, identity, space, body));
       case "atomic_write": {
         const answer = await this.#answers.whileWriting(
           line,
@@ -185,6 +196,19 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         return new Response(stream, { headers: WATCH_HEADERS });
       }
     }
+  }
+
+  #answerToRead(exchange: Exchange, make: () => Promise<Uint8Array<ArrayBuffer>>): Promise<Response> {
+    const giveBack = this.#reads.take(exchange.line);
+    if (giveBack === undefined) {
+      throw new Refusal(
+        "overloaded",
+        `more than ${this.#reads.maxCount} reads wait at this node (limits.memory_bytes)`,
+      );
+    }
+    const answer = this.countedAnswer(exchange, MESSAGE_HEADERS, make);
+    answer.then(giveBack, giveBack);
+    return answer;
   }
 
   #routeOf(path: string): Route | undefined {

@@ -14,10 +14,10 @@ import { FramePace } from "./frame_pace.ts";
 import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "./frame_room.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "./owed_answers.ts";
+import type { Places } from "./places.ts";
 import { badRequest } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
-import type { WatchRoom } from "./watch_room.ts";
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
@@ -36,7 +36,8 @@ const CHECK_MS = 5_000;
 export interface WatchLimits {
   readonly answers: OwedAnswers;
   readonly frames: FrameRoom;
-  readonly room: WatchRoom;
+  /** Each watch has one. */
+  readonly places: Places;
 }
 
 /** All watches of one token at one node. */
@@ -75,7 +76,14 @@ export class Watches {
       );
     }
     if (this.#isClosed) throw new Refusal("overloaded", "this node takes no more watches at the moment");
-    const giveBack = this.#limits.room.take(this);
+    const { places } = this.#limits;
+    const giveBack = places.take(this);
+    if (giveBack === undefined) {
+      throw new Refusal(
+        "overloaded",
+        `this node has no room for more than ${places.maxCount} watches; use another node, or raise limits.memory_bytes`,
+      );
+    }
     this.#count(line, 1);
     const shared = this.#sharedBy(space, keys);
     const body = new WatchBody(shared, {
