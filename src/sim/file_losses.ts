@@ -5,9 +5,8 @@
  */
 import type { SimDisk } from "../platform/virtual/disk.ts";
 import { type Survey, surveyDirectory } from "../storage/directory_survey.ts";
-import { decodeLockText, LOCK_FILE_NAME } from "../storage/lock_file.ts";
+import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
 import { recoverLog } from "../storage/recovery.ts";
-import { segmentName } from "../storage/segment_format.ts";
 import type { Fault, LostFiles } from "./actions.ts";
 import { DATA_PATH } from "./machine.ts";
 import type { DirectoriesWorld } from "./directories.ts";
@@ -29,15 +28,12 @@ function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
   }
   const segments = survey.segments.map(({ path }) => path);
   const inner = segments.slice(1, -1);
-  const chosen = {
+  return {
     firstSegment: segments.slice(0, 1),
     middleSegment: inner.slice(inner.length >>> 1).slice(0, 1),
     lastSegment: segments.slice(-1),
     allSegments: segments,
   }[files];
-  // Only the lock file tells of the last segment, and a power cut may have taken that note (docs/data-directory.md).
-  const noted = `${DATA_PATH}/${segmentName(decodeLockText(disk.read(LOCK_PATH))?.lastSegment ?? 0)}`;
-  return chosen.at(-1) === segments.at(-1) && chosen.at(-1) !== noted ? [] : chosen;
 }
 
 /** Until the log begins anew after a snapshot, it is the whole log of an earlier day, and tells of no snapshot. */
@@ -57,8 +53,6 @@ export function loseFiles(world: DirectoriesWorld, { node, files }: FileLoss): v
   const { beforeOperation } = disk;
   disk.beforeOperation = undefined;
   for (const path of pathsToLose(disk, files)) disk.remove(path);
-  // By the time that a person comes, the system has written the note.
-  disk.replaceFile(LOCK_PATH, disk.read(LOCK_PATH));
   disk.syncDirectory(DATA_PATH);
   disk.beforeOperation = beforeOperation;
 }

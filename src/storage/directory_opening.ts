@@ -96,9 +96,6 @@ export function openDirectory(
   let survey = surveyDirectory(fileSystem, path);
   checkNames(path, survey);
   checkOwner(survey, identity.clusterId, identity.node, state.machineName);
-  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
-  // The lock file is the only witness, and each start writes it anew. With a time in it, that is always synced.
-  if (missingSegment !== undefined) lock.note();
   for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
   // A process that was killed may have renamed files without making that durable. And the lock file
   // must be there to stay before the first file that names it.
@@ -126,6 +123,7 @@ export function openDirectory(
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
+  const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
   const recall = recallOf(
     { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
     options,
@@ -163,9 +161,9 @@ export function openDirectory(
       for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one));
       // The time in the mark shows that this node itself changed the file, by cutting it.
       if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
-      // The log notes only the segments that it begins itself, and the power may have taken that note.
+      // The log notes only the segments that it begins itself, and a crash may have come before that note.
       const last = log.end?.segment.sequence;
-      if (last !== undefined && last !== lock.lastSegment) lock.noteSegment(last);
+      if (last !== undefined && last !== lock.lastSegment) guard.attempt(() => lock.noteSegment(last));
     } catch (error) {
       writeAheadLog.close(); // the disk has failed, so this writes nothing
       throw error;

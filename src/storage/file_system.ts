@@ -85,7 +85,7 @@ export interface DirectoryLock {
   note(): void;
   /** The sequence of the last segment that any holder has noted. */
   readonly lastSegment: number | undefined;
-  /** Notes that this segment is durable. It never fails: the log is as whole without the note. */
+  /** Notes, durably, that this segment is there. Want of room is no failure: the log is whole without the note. */
   noteSegment(sequence: number): void;
   /** Whether another file has the name of the lock file now. Whoever made that one was not kept out. */
   isReplaced(): boolean;

@@ -9,7 +9,6 @@
  * `pid` is the process that holds it, 0 after a clean stop. `notedMs` is when the node last changed its log without
  * being able to write the time into it: it cut a file, or gave one its name late. 0 if it never did. Without that, a
  * file that was changed after its last batch would be taken for one that was put back.
- * A start that misses the last segment notes the time too: only a text with a time is synced.
  *
  * `lastSegment` is the sequence of the newest segment. The log cannot witness that itself: without
  * its last segment it looks like the whole log of an earlier day.
@@ -20,6 +19,7 @@
  * @module
  */
 import { crc32 } from "../../packraft/crc32.ts";
+import { FileSystemError, isShortage } from "./file_system.ts";
 
 /** The file that `FileSystem.lock` keeps in a directory. */
 export const LOCK_FILE_NAME = "lock";
@@ -48,7 +48,7 @@ export function encodeLockText({ pid, notedMs, lastSegment }: LockNote): Uint8Ar
 
 /** What a lock file tells; undefined if it holds anything that was never written. */
 export function decodeLockText(bytes: Uint8Array): LockNote | undefined {
-  // A text without a note is not synced, so a power loss may leave zeros.
+  // A power loss before the sync may leave zeros.
   if (bytes.every((byte) => byte === 0)) return NO_NOTE;
   const [, text = "", pid, notedMs, lastSegment, checksum] =
     /^((\d+) (\d+)(?: (\d+))?) ([0-9a-f]{8})\n(?:[0-9a-f ]*\n)?$/.exec(new TextDecoder().decode(bytes)) ?? [];
@@ -85,27 +85,29 @@ export class LockNotes {
 
   noteSegment(sequence: number): void {
     this.lastSegment = sequence;
-    this.#tryToWrite(); // else the next note, or the stop, writes it
+    try {
+      this.#write();
+    } catch (error) {
+      // Want of room must not keep the log from going on: the next note, or the stop, writes it.
+      if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
+    }
   }
 
   /** Says that nobody holds the lock. */
   leave(): void {
     this.#pid = 0;
-    this.#tryToWrite(); // else it names a process that is gone, which misleads nobody: the lock is free
+    try {
+      this.#write();
+    } catch {
+      // Then it names a process that is gone, which misleads nobody: the lock is free.
+    }
   }
 
   #write(): void {
     const { notedMs, lastSegment } = this;
-    // The time must not be lost with the power.
-    this.#writeText(encodeLockText({ pid: this.#pid, notedMs, lastSegment }), notedMs > 0);
-  }
-
-  #tryToWrite(): void {
-    try {
-      this.#write();
-    } catch {
-      // The callers say why that does no harm.
-    }
+    // Also if only the pid is new: that changes the length, and a power cut could leave a text that cannot be read.
+    const mustSync = notedMs > 0 || lastSegment !== undefined;
+    this.#writeText(encodeLockText({ pid: this.#pid, notedMs, lastSegment }), mustSync);
   }
 }
 

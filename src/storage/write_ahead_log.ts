@@ -378,7 +378,7 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
-    this.#settings.lock.noteSegment(sequence);
+    guard.attempt(() => this.#settings.lock.noteSegment(sequence));
     for (const path of this.#voided.splice(0)) {
       // The name of a snapshot may be used again soon, so that has to go at once.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;

@@ -55,12 +55,14 @@ Deno.test("a node that loses the snapshot after which its log begins asks the ot
   expectReturn(world, 1);
 });
 
-Deno.test("a last segment that the lock file does not name is not removed", () => {
+Deno.test("a node that loses its last segment after a power cut asks the others", () => {
   const world = usedWorld();
-  world.machine(1).kill();
-  world.machine(1).disk.replaceFile(`${DATA_PATH}/lock`, new Uint8Array());
+  const machine = world.machine(1);
+  Object.assign(machine.disk.faults, { loseSector: 1, loseNameChange: 0 });
+  machine.cutPower();
   world.apply({ kind: "fileLoss", node: 1, files: "lastSegment" });
-  assertEquals(world.faultCounts, {});
+  assertEquals(world.faultCounts, { fileLoss: 1 });
+  expectReturn(world, 1);
 });
 
 Deno.test("a snapshot that the log does not reach is not removed", () => {

@@ -152,7 +152,10 @@ Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies
 
 Deno.test("inspectDirectory() takes a lock file whose sector a power loss has not written for no damage", () => {
   const disk = make();
-  open(disk, OPTIONS);
+  // The power fails between the write of the text and its sync.
+  const [written, lock] = [disk.read("d/lock"), disk.openAppend("d/lock", { create: false })];
+  lock.truncate(0);
+  lock.append(written);
   disk.faults.loseSector = 1;
   disk.crash();
   const text = disk.read("d/lock");

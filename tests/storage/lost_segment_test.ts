@@ -1,6 +1,10 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
+import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { appendAll } from "../../src/storage/disk_guard.ts";
+import { StorageIoError } from "../../src/storage/errors.ts";
+import { FileSystemError } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
+import { LockNotes } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
 import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
@@ -91,6 +95,52 @@ Deno.test("a power cut after a start does not hide that the last segment is miss
     disk.crash();
     const { storage } = open(disk, {}, "d");
     assertEquals([storage.recovered.recall, storage.report.missingSegment], ["lost", segmentName(3)]);
+    storage.close();
+  }
+});
+
+const BEFORE_THE_CUT: Readonly<Record<string, (disk: SimDisk) => void>> = {
+  "a start": (disk) => open(disk, {}, "d"),
+  "a stop": (disk) => open(disk, {}, "d").storage.close(),
+  "a new segment": (disk) => {
+    appendAndSync(open(disk, { segmentBytes: 1_000 }, "d").storage, persist(VOTED, entry(4, 1, 10)));
+  },
+};
+
+for (const [what, act] of Object.entries(BEFORE_THE_CUT)) {
+  Deno.test(`a last segment is missed also if the power was cut right after ${what}`, () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const disk = withThreeSegments(makeDisk(seed, CRASH_FAULTS));
+      // The system has written the lock file long ago.
+      disk.replaceFile("d/lock", disk.read("d/lock"));
+      act(disk);
+      disk.crash();
+      const last = disk.list("d").at(-1);
+      disk.remove(`d/${last}`);
+      const { storage } = open(disk, {}, "d");
+      assertEquals([storage.recovered.recall, storage.report.missingSegment], ["lost", last], `seed ${seed}`);
+      storage.close();
+    }
+  });
+}
+
+Deno.test("a disk that fails at the note of a new segment ends the log, and one without room for it does not", () => {
+  for (const code of ["io", "noSpace"] as const) {
+    const disk = withThreeSegments();
+    let isFailing = false;
+    disk.lock = (path) => {
+      const notes = new LockNotes(disk.read("d/lock"), 1, () => 0, () => {
+        if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "as told");
+      });
+      return Object.assign(notes, { isReplaced: () => false, close: () => notes.leave() });
+    };
+    const { storage } = open(disk, { segmentBytes: 1_000 }, "d");
+    isFailing = true;
+    const write = () => appendAndSync(storage, persist(VOTED, entry(4, 1, 10)));
+    if (code === "io") {
+      assertThrows(write, StorageIoError, "d/lock");
+      assertThrows(write, StorageIoError, "d/lock");
+    } else write();
     storage.close();
   }
 });
