@@ -228,11 +228,7 @@ export class Directories {
     this.#world.machine(node).kill();
     if (as === "image") {
       disk.exchange(DATA_PATH, imageOf(backup.image));
-      const lastIndex = this.#world.checker.diskOf(node).durable.length;
-      return this.#forgets(node, {
-        lastIndex,
-        untilMs: this.#world.queue.nowMs + NOTICES_ARRIVE_WITHIN_MS,
-      });
+      return setBackUnseen(this.#world, node);
     }
     if (as === "copies") disk.exchange(DATA_PATH, undefined);
     writeFiles(disk, backup.files);
@@ -275,6 +271,13 @@ export class Directories {
     this.#world.soundness.forgets(node, gap);
     this.#world.checker.onOtherDisk(node);
   }
+}
+
+/** The disk of a node is as on an earlier day, and nothing on it says so. Only a leader may tell the node. */
+export function setBackUnseen({ checker, soundness, queue }: DirectoriesWorld, node: NodeId): void {
+  const lastIndex = checker.diskOf(node).durable.length;
+  soundness.forgets(node, { lastIndex, untilMs: queue.nowMs + NOTICES_ARRIVE_WITHIN_MS });
+  checker.onOtherDisk(node);
 }
 
 /** What people do is not disturbed by what is wrong with the disk of a node. */

@@ -4,12 +4,12 @@
  * @module
  */
 import type { SimDisk } from "../platform/virtual/disk.ts";
-import { type Survey, surveyDirectory } from "../storage/directory_survey.ts";
+import { surveyDirectory } from "../storage/directory_survey.ts";
 import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
 import { recoverLog } from "../storage/recovery.ts";
 import type { Fault, LostFiles } from "./actions.ts";
 import { DATA_PATH } from "./machine.ts";
-import type { DirectoriesWorld } from "./directories.ts";
+import { type DirectoriesWorld, setBackUnseen } from "./directories.ts";
 
 const LOCK_PATH = `${DATA_PATH}/${LOCK_FILE_NAME}`;
 
@@ -19,13 +19,11 @@ export function canLose(world: DirectoriesWorld, { node, files }: FileLoss): boo
   return pathsToLose(world.machine(node).disk, files).length > 0;
 }
 
-/** The paths of these files. None if the disk has no such file, or if drafty does not promise to miss it. */
+/** The paths of these files. None if the disk has no such file. */
 function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
   if (disk.kindOf(LOCK_PATH) !== "file") return [];
   const survey = surveyDirectory(disk, DATA_PATH);
-  if (files === "snapshot") {
-    return reachesSnapshot(disk, survey) ? survey.snapshots.map(({ path }) => path) : [];
-  }
+  if (files === "snapshot") return survey.snapshots.map(({ path }) => path);
   const segments = survey.segments.map(({ path }) => path);
   const inner = segments.slice(1, -1);
   return {
@@ -37,7 +35,8 @@ function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
 }
 
 /** Until the log begins anew after a snapshot, it is the whole log of an earlier day, and tells of no snapshot. */
-function reachesSnapshot(disk: SimDisk, { segments, snapshots }: Survey): boolean {
+function reachesSnapshot(disk: SimDisk): boolean {
+  const { segments, snapshots } = surveyDirectory(disk, DATA_PATH);
   const position = snapshots.at(-1)?.header?.position;
   return position !== undefined && recoverLog(disk, DATA_PATH, segments, position, true).end !== undefined;
 }
@@ -48,7 +47,10 @@ export function loseFiles(world: DirectoriesWorld, { node, files }: FileLoss): v
   const { disk } = machine;
   machine.kill();
   world.soundness.forgets(node);
-  if (files === "snapshot") world.checker.onSnapshotLost(node);
+  if (files === "snapshot") {
+    if (reachesSnapshot(disk)) world.checker.onSnapshotLost(node);
+    else setBackUnseen(world, node);
+  }
   // What people do is not disturbed by what is wrong with the disk of a node.
   const { beforeOperation } = disk;
   disk.beforeOperation = undefined;

@@ -33,6 +33,23 @@ export class StageDirectories {
     this.#world.machine(node).disk.capacityBytes = capacityBytes;
   }
 
+  /** The disk of a node is full as soon as it has the snapshot of a leader. */
+  fillAfterSnapshot(node: NodeId): void {
+    const { disk, trouble } = this.#world.machine(node);
+    const { beforeOperation } = disk;
+    disk.beforeOperation = (operation, path) => {
+      beforeOperation?.(operation, path);
+      if (operation !== "rename" || !path.includes(".received")) return;
+      disk.beforeOperation = beforeOperation;
+      trouble.fill(true);
+    };
+  }
+
+  /** Stops a node and removes its snapshot. */
+  removeSnapshot(node: NodeId): void {
+    this.#world.force({ kind: "fileLoss", node, files: "snapshot" });
+  }
+
   /** Stops a node and puts the copy back: over its files, as other files, or as an image that shows nothing. */
   putBack(node: NodeId, as: "files" | "copies" | "image"): void {
     this.#world.force({ kind: "putBack", node, as });

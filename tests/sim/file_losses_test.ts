@@ -65,11 +65,13 @@ Deno.test("a node that loses its last segment after a power cut asks the others"
   expectReturn(world, 1);
 });
 
-Deno.test("a snapshot that the log does not reach is not removed", () => {
-  const world = usedWorld({ snapshotAfterBytes: 500, keptLogBytes: 0 });
+Deno.test("a node that loses a snapshot which its log does not reach is whole, and catches up", () => {
+  const world = usedWorld({ keptLogBytes: 0 });
   const machine = world.machine(1);
   machine.kill();
   world.advance(8_000);
+  for (const node of [2, 3]) world.ask(0, node, { type: "SnapshotRequest" }, () => {});
+  world.advance(1_000);
   const [own] = namesOf(world, 1, "snapshot");
   machine.start();
   // The disk is full as soon as it has the snapshot of the leader.
@@ -82,7 +84,10 @@ Deno.test("a snapshot that the log does not reach is not removed", () => {
   assert(namesOf(world, 1, "snapshot").some((name) => name !== own));
   assertEquals(world.soundness.sound, [1, 2, 3]);
   world.apply({ kind: "fileLoss", node: 1, files: "snapshot" });
-  assertEquals(world.faultCounts, {});
+  assertEquals([world.faultCounts, namesOf(world, 1, "snapshot")], [{ fileLoss: 1 }, []]);
+  machine.recoverFully();
+  assertEquals(machine.view()?.role, "follower");
+  assert(world.advanceUntil(() => world.soundness.sound.length === 3, 30_000), "it finds its way back");
 });
 
 Deno.test("planOf() turns flipped bits into lost files of each kind, and changes nothing else", () => {

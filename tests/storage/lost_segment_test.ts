@@ -1,11 +1,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { appendAll } from "../../src/storage/disk_guard.ts";
-import { StorageIoError } from "../../src/storage/errors.ts";
+import { StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { LockNotes } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/segment_format.ts";
+import { snapshotName } from "../../src/storage/snapshot_format.ts";
 import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
 
@@ -142,5 +143,29 @@ Deno.test("a disk that fails at the note of a new segment ends the log, and one 
       assertThrows(write, StorageIoError, "d/lock");
     } else write();
     storage.close();
+  }
+});
+
+Deno.test("a received snapshot is missed as soon as anything was written after it; until then the log is as before", () => {
+  const batches = [undefined, persist({ currentTerm: 2, votedFor: 3 }), persist(undefined, entry(6, 1))];
+  for (const batch of batches) {
+    const disk = withThreeSegments();
+    const { storage, state } = open(disk, {}, "d");
+    const before = storage.recovered;
+    const { info, body } = bodyOf([1, 2, 3, 4, 5].map((index) => entry(index, 1)), 5);
+    const receiver = storage.beginReceiving(info);
+    receiver.write(body);
+    disk.capacityBytes = 0;
+    receiver.finish(state, false);
+    if (batch !== undefined) {
+      assertThrows(() => storage.append(batch), StorageBlockedError);
+      disk.capacityBytes = Infinity;
+      appendAndSync(storage, batch);
+    }
+    disk.crash();
+    disk.remove(`d/${snapshotName(5)}`);
+    const { recovered } = open(disk, {}, "d").storage;
+    if (batch === undefined) assertEquals(recovered, before);
+    else assertEquals(recovered.recall, "lost");
   }
 });

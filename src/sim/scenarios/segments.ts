@@ -1,5 +1,5 @@
 /**
- * Scenarios of logs whose last segments were taken away.
+ * Scenarios of logs whose last segments were taken away, or the snapshot after which they were to go on.
  *
  * @module
  */
@@ -81,6 +81,37 @@ export const SEGMENT_SCENARIOS = [
     c.advance(5_000);
     c.expectSame("the leader of two nodes that both lack a write", c.leader, 0);
     segment.putBack();
+    c.restart(1);
+    c.expectSame("x", c.get("x"), "1");
+  }),
+
+  scenario("acknowledged-snapshot-gone", {
+    nodes: 3,
+    settings: { segmentBytes: SEGMENT_BYTES },
+    says: "nobody relies on a snapshot that a node has acknowledged, until its log has begun anew after it",
+    source: "a person who makes room on a full disk",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    c.crash(3);
+    c.put("x", "1", { at: 1 });
+    c.snapshot(1);
+    c.directories.fillAfterSnapshot(3);
+    c.restart(3);
+    const matchIndex = () => c.view(1)?.progress?.get(3)?.matchIndex ?? 0;
+    c.until("node 3 has acknowledged the snapshot", () => matchIndex() >= c.snapshotIndex(1));
+    // If that counted as a second copy of x, node 2 could begin anew without one.
+    c.wipe(2);
+    c.restart(2);
+    c.advance(3_000);
+    c.expectSame("the role of node 2", c.role(2), "rejoining");
+    c.crash(1);
+    c.directories.removeSnapshot(3);
+    c.free(3);
+    c.restart(3);
+    c.expectSame("node 3, which misses nothing", [c.role(3), c.snapshotIndex(3)], ["follower", 0]);
+    c.advance(5_000);
+    c.expectSame("the leader of two nodes that both lack a write", c.leader, 0);
     c.restart(1);
     c.expectSame("x", c.get("x"), "1");
   }),
