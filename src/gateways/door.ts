@@ -106,10 +106,11 @@ export async function openDoor(
   );
   const asking = { timeoutMs: MAX_WAIT_MS, platform };
   let listener: HttpListener | undefined;
+  const memory = () => [...databases?.memory ?? [], ...listener?.memory ?? []];
   const front = new FrontDoor({
     databases,
     routes: [
-      ...metricsRoutes(node, metrics, () => listener?.counts, () => databases?.memory ?? []),
+      ...metricsRoutes(node, metrics, () => listener?.counts, memory),
       ...healthRoutes(() => reportOf(own, asking), () => platform.now(), () => node.ping()),
       ...fewAtOnce(MAX_STATUS_VISITS, [
         statusRoute((token) =>

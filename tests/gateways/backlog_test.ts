@@ -117,6 +117,8 @@ testOnLoopback("answers that are not taken fill a room, and then each connection
   await send(stack.use(await port.connect()), deafRequests(100));
   await until(() => port.said.length === 96, "the second is refused");
   assertEquals(count, 47);
+  const [{ share, bytes = 0, limitBytes } = {}] = port.listener.memory;
+  assertEquals([share, limitBytes, bytes > MIB], ["http_streams", MIB, true]);
   assertMatch(port.said[0] ?? "", /answers 503: too many requests are open, or their answers are not taken/);
   const client = stack.use(Deno.createHttpClient({ http1: false, http2: true }));
   for (let i = 0; i < 10; i++) {

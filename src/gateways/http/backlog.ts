@@ -17,48 +17,108 @@ const ASKED_BYTES = 4 * 1024;
 /** And with the longest answer that the gateway does not count. */
 const ANSWERED_BYTES = 24 * 1024;
 
-export class Backlog {
+export class HttpBacklog {
   readonly streams = new Http2Streams();
+  /** Is called whenever `bytes` may have changed. */
+  onChange = () => {};
   /** Whether bytes wait for the client to take them. */
-  isWriting = false;
+  #isWriting = false;
   /** The answers that are being made, and those that leave as streams. The gateway limits the latter. */
-  makingCount = 0;
-  streamingCount = 0;
+  #makingCount = 0;
+  #streamingCount = 0;
   /** Whether the present request of HTTP/1.1 waits for its body. */
-  isBodyAwaited = false;
+  #isBodyAwaited = false;
   /** How many more bytes of HTTP/1.1 may be read. */
-  roomBytes = AHEAD_BYTES;
-  /** How many of the open streams were served, and not refused; at most. */
-  admittedCount = 0;
-  /** What it counts in the limit for all. */
-  countedBytes = 0;
+  #roomBytes = AHEAD_BYTES;
+  #admittedCount = 0;
   #quietTurns = 0;
   #wake: (() => void) | undefined;
+  readonly #answered = () => {
+    this.#makingCount--;
+    this.#changed();
+  };
 
-  /** Returns what the streams count now. Behind a write that waits, any of them may have its answer. */
-  changed(): number {
-    const { openCount, answeredCount } = this.streams;
-    const held = Math.max(0, openCount - this.streamingCount);
-    const answered = this.isWriting ? held : Math.max(0, answeredCount - this.streamingCount);
-    this.admittedCount = Math.min(this.admittedCount, held);
-    this.#quietTurns = 0;
-    this.#wake?.();
+  /** What the streams count now. Behind a write that waits, any of them may have its answer. */
+  get bytes(): number {
+    const held = this.#heldCount;
+    const answered = this.#isWriting ? held : Math.max(0, this.streams.answeredCount - this.#streamingCount);
     return (held - answered) * ASKED_BYTES + answered * ANSWERED_BYTES;
+  }
+
+  /** How many of the open streams were served, and not refused; at most. */
+  get admittedCount(): number {
+    return this.#admittedCount;
   }
 
   /** How many bytes may be read next. */
   room(): number | Promise<number> {
-    return this.streams.isHttp2 ? Infinity : this.roomBytes > 0 ? this.roomBytes : this.#whenRoom();
+    return this.streams.isHttp2 ? Infinity : this.#roomBytes > 0 ? this.#roomBytes : this.#whenRoom();
+  }
+
+  noteRead(bytes: Uint8Array): void {
+    this.#roomBytes -= bytes.length;
+    this.streams.came(bytes);
+    this.#changed();
+  }
+
+  noteWriting(): void {
+    this.#isWriting = true;
+    this.#changed();
+  }
+
+  noteWritten(bytes: Uint8Array): void {
+    this.#isWriting = false;
+    this.streams.left(bytes);
+    this.#changed();
+  }
+
+  /** The handler has been called with this request, and has returned this. */
+  noteServed(request: Request, answer: Response | Promise<Response>): void {
+    this.#admittedCount++;
+    this.#isBodyAwaited = request.bodyUsed;
+    // Whoever reads a body has counted it. With chunks, the length may be a lie.
+    if (request.bodyUsed && !request.headers.has("transfer-encoding")) {
+      this.#roomBytes += Number(request.headers.get("content-length")) || 0;
+    }
+    if (answer instanceof Promise) {
+      this.#makingCount++;
+      answer.then(this.#answered, this.#answered);
+    }
+    this.#changed();
+  }
+
+  noteBody(): void {
+    this.#isBodyAwaited = false;
+  }
+
+  /** An answer leaves as a stream. Resolves when it has left, or never will. */
+  noteStream(completed: Promise<void>): Promise<void> {
+    this.#streamingCount++;
+    return completed.catch(() => {}).then(() => {
+      this.#streamingCount--;
+      this.#changed();
+    });
+  }
+
+  get #heldCount(): number {
+    return Math.max(0, this.streams.openCount - this.#streamingCount);
+  }
+
+  #changed(): void {
+    this.#admittedCount = Math.min(this.#admittedCount, this.#heldCount);
+    this.#quietTurns = 0;
+    this.#wake?.();
+    this.onChange();
   }
 
   async #whenRoom(): Promise<number> {
-    while (this.roomBytes <= 0) {
-      const isBusy = this.isWriting || this.streamingCount > 0 ||
-        (this.makingCount > 0 && !this.isBodyAwaited);
+    while (this.#roomBytes <= 0) {
+      const isBusy = this.#isWriting || this.#streamingCount > 0 ||
+        (this.#makingCount > 0 && !this.#isBodyAwaited);
       if (isBusy) await new Promise<void>((resolve) => this.#wake = resolve);
       else if (this.#quietTurns++ < QUIET_TURNS) await new Promise((resolve) => setTimeout(resolve, 0));
-      else this.roomBytes = AHEAD_BYTES;
+      else this.#roomBytes = AHEAD_BYTES;
     }
-    return this.roomBytes;
+    return this.#roomBytes;
   }
 }

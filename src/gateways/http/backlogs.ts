@@ -7,6 +7,7 @@
  *
  * @module
  */
+import type { ShareReport } from "../../metrics/mod.ts";
 import type { CloseKind } from "../../node/connection_table.ts";
 import type { HttpConnection } from "./connection.ts";
 import { StrangerBytes } from "./stranger_bytes.ts";
@@ -19,7 +20,7 @@ const SURPLUS_PART = 1 / 4;
 
 type Close = (kind: CloseKind, connection: HttpConnection, why: string) => void;
 
-export class Backlogs {
+export class HttpBacklogs {
   readonly #roomBytes: number;
   readonly #surplus: StrangerBytes<HttpConnection>;
   #bytes = 0;
@@ -28,6 +29,10 @@ export class Backlogs {
     this.#roomBytes = roomBytes;
     const why = "too many frames that no request needs have come, and most on this one (limits.memory_bytes)";
     this.#surplus = new StrangerBytes((most) => close("crowded", most, why), roomBytes * SURPLUS_PART);
+  }
+
+  get memory(): ShareReport {
+    return { share: "http_streams", bytes: this.#bytes, limitBytes: this.#roomBytes };
   }
 
   /** Whether the next request of a connection may be served. */
@@ -39,9 +44,9 @@ export class Backlogs {
   note(connection: HttpConnection): void {
     const { backlog } = connection;
     const counts = connection.isKnown && !connection.isClosed;
-    const bytes = backlog.changed() * Number(counts);
-    this.#bytes += bytes - backlog.countedBytes;
-    backlog.countedBytes = bytes;
+    const bytes = counts ? backlog.bytes : 0;
+    this.#bytes += bytes - connection.countedBytes;
+    connection.countedBytes = bytes;
     const surplusBytes = counts ? backlog.streams.surplusBytes - OWN_SURPLUS_BYTES : 0;
     if (surplusBytes > 0) this.#surplus.note(connection, surplusBytes, 0);
     else this.#surplus.forget(connection);

@@ -4,7 +4,7 @@
  * @module
  */
 import { TrackedConnection } from "../../node/tracked_connection.ts";
-import { Backlog } from "./backlog.ts";
+import { HttpBacklog } from "./backlog.ts";
 import type { ConnectionServer } from "./deno_server.ts";
 import { type ClientSocket, Relay } from "./relay.ts";
 
@@ -16,7 +16,9 @@ const SLICE_BYTES = 2 * 1024;
 const HEAD_BYTES = 80 * 1024;
 
 export class HttpConnection extends TrackedConnection<Relay> {
-  readonly backlog = new Backlog();
+  readonly backlog = new HttpBacklog();
+  /** What that counts in the limit for all. */
+  countedBytes = 0;
   server: ConnectionServer | undefined;
   /** What it has sent before it was known. */
   sentBytes = 0;

@@ -8,12 +8,13 @@
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
+import type { ShareReport } from "../../metrics/mod.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/connection_table.ts";
 import type { AcceptFailure } from "../../node/platform.ts";
 import { acceptAll, failureOf } from "../../platform/deno/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 import { type SecureSocket, type ServerCertificate, TlsAcceptor } from "../../platform/deno/tls_acceptor.ts";
-import { Backlogs } from "./backlogs.ts";
+import { HttpBacklogs } from "./backlogs.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
 import type { ClientLine, Exchange } from "./exchange.ts";
@@ -55,7 +56,7 @@ export class HttpConnections {
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
   readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
-  readonly #backlogs: Backlogs;
+  readonly #backlogs: HttpBacklogs;
   #count = 0;
 
   /** @throws the error of `Deno.listen` if the port cannot be opened */
@@ -70,7 +71,7 @@ export class HttpConnections {
       closeQuietly(this.#listener);
       throw error;
     }
-    this.#backlogs = new Backlogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
+    this.#backlogs = new HttpBacklogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
     this.#handshakes = new Handshakes(
       limits.httpConnections,
       (what) => onTrouble("handshakes", `http port: ${what}`),
@@ -124,6 +125,11 @@ export class HttpConnections {
     return this.#table.counts;
   }
 
+  /** What Deno's server holds for streams of HTTP/2. */
+  get memory(): ShareReport {
+    return this.#backlogs.memory;
+  }
+
   /** Accepts no more connections or requests. Resolves when those under way have their answers. */
   async shutdown(): Promise<void> {
     closeQuietly(this.#listener);
@@ -158,23 +164,15 @@ export class HttpConnections {
 
   #relay(connection: HttpConnection): void {
     const { backlog } = connection;
+    backlog.onChange = () => this.#backlogs.note(connection);
     connection.stream.begin(this.#pairs, {
       room: () => connection.room(),
       came: (bytes) => {
         this.#strangers.noteBytes(connection, bytes.length);
-        backlog.roomBytes -= bytes.length;
-        backlog.streams.came(bytes);
-        this.#backlogs.note(connection);
+        backlog.noteRead(bytes);
       },
-      writes: () => {
-        backlog.isWriting = true;
-        this.#backlogs.note(connection);
-      },
-      left: (bytes) => {
-        backlog.isWriting = false;
-        backlog.streams.left(bytes);
-        this.#backlogs.note(connection);
-      },
+      writes: () => backlog.noteWriting(),
+      left: (bytes) => backlog.noteWritten(bytes),
       serve: (far) => this.#serveOn(connection, far),
       hangUp: (socket) => "handshake" in socket ? this.#handshakes.end(socket) : closeQuietly(socket),
       failed: (error) => this.#acceptFailed(failureOf(error)),
@@ -186,14 +184,15 @@ export class HttpConnections {
   }
 
   #serveOn(connection: HttpConnection, far: Deno.Conn): void {
-    const { isKnown } = this.#options;
+    const { isKnown, handler } = this.#options;
+    const { backlog } = connection;
     // Not what the server says: to it every client is on this machine.
     const peerHost = connection.stream.remoteHost;
-    const { streams } = connection.backlog;
+    const bodyCame = () => backlog.noteBody();
     const line: ClientLine = {
       closeAsStalled: (why) => this.#table.closeAs("stalled", connection, why),
       get outflow() {
-        return streams.isHttp2 ? streams : undefined;
+        return backlog.streams.isHttp2 ? backlog.streams : undefined;
       },
     };
     connection.server = this.#serve(far, (request, info) => {
@@ -205,43 +204,11 @@ export class HttpConnections {
         else if (!this.#strangers.admit(connection, request)) return new Response(null, { status: 429 });
       }
       if (!this.#backlogs.admits(connection)) return connection.owe(this.#refusalForBacklog());
-      return connection.owe(this.#answer(connection, request, { peerHost, line }, info));
+      const whenSent = () => backlog.noteStream(info.completed);
+      const answer = handler(request, { peerHost, line, whenSent, bodyCame });
+      backlog.noteServed(request, answer);
+      return connection.owe(answer);
     }, (error) => connection.owe(this.#answerTo(error)));
-  }
-
-  /** Calls the handler, and tells the backlog how far it is. */
-  #answer(
-    connection: HttpConnection,
-    request: Request,
-    { peerHost, line }: Pick<Exchange, "peerHost" | "line">,
-    info: { readonly completed: Promise<void> },
-  ): Response | Promise<Response> {
-    const { backlog } = connection;
-    const whenSent = () => {
-      backlog.streamingCount++;
-      return info.completed.catch(() => {}).then(() => {
-        backlog.streamingCount--;
-        this.#backlogs.note(connection);
-      });
-    };
-    const answered = () => {
-      backlog.makingCount--;
-      this.#backlogs.note(connection);
-    };
-    const bodyCame = () => void (backlog.isBodyAwaited = false);
-    const answer = this.#options.handler(request, { peerHost, line, whenSent, bodyCame });
-    backlog.admittedCount++;
-    backlog.isBodyAwaited = request.bodyUsed;
-    // Whoever reads a body has counted it. With chunks, the length may be a lie.
-    if (request.bodyUsed && !request.headers.has("transfer-encoding")) {
-      backlog.roomBytes += Number(request.headers.get("content-length")) || 0;
-    }
-    if (answer instanceof Promise) {
-      backlog.makingCount++;
-      answer.then(answered, answered);
-    }
-    this.#backlogs.note(connection);
-    return answer;
   }
 
   /** It has no body: a client can hold that back, and Deno would keep the request with it. */

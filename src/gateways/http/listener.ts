@@ -5,6 +5,7 @@
  * @module
  */
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
+import type { ShareReport } from "../../metrics/mod.ts";
 import type { ConnectionCounts } from "../../node/connection_table.ts";
 import { memorySharesOf } from "../../node/memory_shares.ts";
 import { within } from "../../platform/deno/time_limit.ts";
@@ -52,6 +53,10 @@ export class HttpListener {
 
   get counts(): ConnectionCounts {
     return this.#connections.counts;
+  }
+
+  get memory(): readonly ShareReport[] {
+    return [this.#connections.memory];
   }
 
   /** Serves new connections with the certificate as it is now. Those that are open go on as they are. */

@@ -59,7 +59,7 @@ export class DatabaseMetrics {
 
 /**
  * @param http what goes on at the port itself
- * @param memory the shares of memory that the databases have
+ * @param memory the shares of memory that the port and its databases have
  */
 export function metricsRoutes(
   node: FigureSource,
