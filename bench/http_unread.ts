@@ -1,7 +1,7 @@
 /**
  * What clients of Deno KV that never read do to the memory of a node, and to a client that writes meanwhile. Linux only.
  *
- *     deno run -A bench/http_unread.ts [--seconds 20] [--only lists|gets|short-gets|watches]
+ *     deno run -A bench/http_unread.ts [--seconds 20] [--only lists|gets|many-gets|short-gets|watches|many-watches]
  *
  * @module
  */
@@ -24,6 +24,7 @@ interface Crowd {
 const CROWDS: Readonly<Record<string, Crowd>> = {
   "lists": { connections: 200, requests: 1, valueBytes: 60_000, request: () => listOf(KEYS.length) },
   "gets": { connections: 100, requests: 200, valueBytes: 60_000, request: () => listOf(1) },
+  "many-gets": { connections: 500, requests: 200, valueBytes: 60_000, request: () => listOf(1) },
   "short-gets": { connections: 100, requests: 200, valueBytes: 16_000, request: () => listOf(1) },
   "watches": {
     connections: 10,
@@ -31,6 +32,12 @@ const CROWDS: Readonly<Record<string, Crowd>> = {
     valueBytes: 60_000,
     // Watches of the same keys would share their frames.
     request: (number) => watchOf([...KEYS.slice(0, 9), `own ${number}`]),
+  },
+  "many-watches": {
+    connections: 100,
+    requests: 190,
+    valueBytes: 60_000,
+    request: (number) => watchOf(["k0", `own ${number}`]),
   },
 };
 
