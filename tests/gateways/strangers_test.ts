@@ -160,6 +160,25 @@ testOnLoopback("a handshake that does not end in time is closed", async () => {
   await until(() => isClosed, "it is closed");
 });
 
+testOnLoopback("clients that hang up during their handshake leave their places at once", async () => {
+  const listener = new HttpListener(HELLO, {
+    hostname: HOST,
+    port: 0,
+    limits: { ...DEFAULT_LIMITS, httpConnections: 2, frameTimeoutMs: 600_000 },
+    certificate: await certified({ cluster: CLUSTER, node: 1 }),
+  });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => {}));
+  for (let count = 1; count <= 10; count++) {
+    {
+      using leaving = await Deno.connect({ hostname: HOST, port: listener.port });
+      await leaving.write(Uint8Array.of(0x16, 3, 1, 2, 0, 1));
+      await until(() => listener.counts.accepted === count, "it is accepted");
+    }
+    await until(() => listener.counts.open === 0, "it has gone");
+  }
+});
+
 Deno.test("in a flood of requests without a token, each connection keeps a few, and a second later all", () => {
   let nowMs = 0;
   const budget = new StrangerBudget<object>(() => nowMs);

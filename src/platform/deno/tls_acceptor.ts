@@ -75,6 +75,8 @@ export class SecureSocket {
         const secure = this.#secure = tlsSocketOver(plain);
         limitTlsIntake(secure);
         this.#closeWith(secure);
+        // Deno would leave it half open. After the handshake that is right: the client may wait for its answer.
+        secure.once("end", () => this.#stream === undefined && this.close());
         secure.once("secure", () => this.#begin(secure));
       }));
   }
