@@ -51,6 +51,19 @@ export function socketMaker(): (connection: Deno.TcpConn) => Socket {
   };
 }
 
+/**
+ * The first byte of a socket that is readable; undefined if it has ended without one. The socket keeps all that came.
+ *
+ * It keeps that as one piece. Deno 2.9 gives TLS piece after piece, also when the first has ended the handshake. That
+ * throws where nobody can catch it, so anybody could end the process.
+ */
+export function firstByteOf(socket: Socket): number | undefined {
+  const bytes: Uint8Array | null = socket.read(socket.readableLength);
+  if (bytes === null) return undefined;
+  socket.unshift(bytes);
+  return bytes[0];
+}
+
 /** The socket with TLS that a server has put over this one. The server itself shows it only after the handshake. */
 export function tlsSocketOver(socket: Socket): Socket {
   return hiddenIn(Object(Reflect.get(socket, "_handle")), "ownerSymbol") ?? socket;

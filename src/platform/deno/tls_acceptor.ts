@@ -9,7 +9,7 @@
 import type { Server, Socket } from "node:net";
 import { limitTlsIntake } from "../../../packraft/mod.ts";
 import { builtIn } from "./built_in_modules.ts";
-import { socketMaker, tlsSocketOver } from "./net_socket.ts";
+import { firstByteOf, socketMaker, tlsSocketOver } from "./net_socket.ts";
 import { NetStream } from "./net_stream.ts";
 
 /** A certificate and its key, in PEM. */
@@ -68,9 +68,7 @@ export class SecureSocket {
     // A silent connection gets no state of TLS.
     return this.#call("handshake", () =>
       plain.once("readable", () => {
-        const first: Uint8Array | null = plain.read();
-        if (first === null || this.#isClosed) return this.close();
-        plain.unshift(first);
+        if (this.#isClosed || firstByteOf(plain) === undefined) return this.close();
         this.#server.emit("connection", plain);
         const secure = this.#secure = tlsSocketOver(plain);
         limitTlsIntake(secure);

@@ -13,7 +13,7 @@ import type { AcceptFailure, ByteStream, Proof } from "../../node/platform.ts";
 import { acceptAll } from "./accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "./listen.ts";
-import { socketMaker, tlsSocketOver } from "./net_socket.ts";
+import { firstByteOf, socketMaker, tlsSocketOver } from "./net_socket.ts";
 import { NetStream } from "./net_stream.ts";
 import { closeQuietly } from "./socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
@@ -82,10 +82,9 @@ export class TlsPort implements CountingPort {
     socket.on("error", drop);
     socket.once("close", drop);
     socket.once("readable", () => {
-      const first: Uint8Array | null = socket.read();
-      if (first === null) return drop();
-      socket.unshift(first);
-      if (first[0] !== HANDSHAKE_BYTE) return this.#hand(socket, undefined);
+      const first = firstByteOf(socket);
+      if (first === undefined) return drop();
+      if (first !== HANDSHAKE_BYTE) return this.#hand(socket, undefined);
       this.#currentHandshakes().emit("connection", socket);
       limitTlsIntake(tlsSocketOver(socket));
     });
