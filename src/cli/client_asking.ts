@@ -41,6 +41,8 @@ export function askingOf(
   node: number | undefined,
   more: Pick<DraftyClientOptions, "isOneShot" | "onRedirect"> & {
     readonly timeoutMs?: number | undefined;
+    /** Replaces the one that the options lead to. */
+    readonly platform?: ClientPlatform | undefined;
     /** Other nodes of the cluster. They are asked if the named ones do not answer. */
     readonly others?: readonly ServerAddress[];
     /** Where the cluster says that `node` is, as HOST:PORT. All else stays as the options say, TLS above all. */
@@ -61,7 +63,7 @@ export function askingOf(
     };
   const named = targets.map((target) => target.address);
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
-  const credentials = { ...credentialsOf(given), platform };
+  const credentials = { ...credentialsOf(given), platform: more.platform ?? platform };
   const client = new DraftyClient({
     ...more,
     ...credentials,

@@ -31,6 +31,7 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
   let toldLeader: number | undefined;
   const asking: Asking = askingOf(given, node, {
     nodeAddress,
+    platform: io.platform,
     timeoutMs: command.timeoutMs,
     isOneShot: command.isLong !== true,
     ...(isJson ? {} : {

@@ -28,7 +28,8 @@ export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
   const timeoutMs = timeout === undefined ? MAX_WAIT_MS : durationMs("timeout", timeout);
   // All nodes are asked: to explain one of them, the report of the leader is needed too.
   const { targets, platform } = targetsOf(given, undefined);
-  const cluster = await clusterReports(targets, { ...credentialsOf(given), platform, timeoutMs });
+  const asking = { ...credentialsOf(given), platform: io.platform ?? platform, timeoutMs };
+  const cluster = await clusterReports(targets, asking);
   if (node !== undefined) requireKnown(cluster, node);
 
   const sentences = node === undefined

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ClientPlatform } from "../client/mod.ts";
 import { CommandError } from "./errors.ts";
 import { outputAtomBytes, outputPieces } from "./output_pieces.ts";
 import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
@@ -33,6 +34,8 @@ export interface CliIo {
   readonly isColourful: boolean;
   /** The width of the terminal on standard output; undefined if it is no terminal. */
   readonly columns: number | undefined;
+  /** Another clock and other sockets than those of this machine, for `explain` and a single command of the client. */
+  readonly platform?: ClientPlatform;
 }
 
 /** Standard output is closed, because its reader has seen enough. */

@@ -42,13 +42,16 @@ export function remedyOf(silences: readonly Silence[]): string {
 const LIMIT_MS = 400;
 
 export async function silenceAt(address: ServerAddress, platform = denoPlatform()): Promise<Silence> {
-  const limit = AbortSignal.timeout(LIMIT_MS);
+  const limit = new AbortController();
+  const cancelLimit = platform.after(LIMIT_MS, () => limit.abort());
   try {
-    (await platform.connect(address, limit)).close();
+    (await platform.connect(address, limit.signal)).close();
     return "slow";
   } catch (error) {
     if (/refused/i.test(String(error))) return "refused";
     if (/certificate|TLS/.test(String(error))) return "untrusted";
     return /lookup|resolve/i.test(String(error)) ? "unresolvable" : "silent";
+  } finally {
+    cancelLimit();
   }
 }

@@ -6,8 +6,11 @@ import { denoPlatform, nameOf, type ServerAddress } from "../../src/client/mod.t
 import { silenceAt } from "../../src/explanation/silence.ts";
 import { programCommand } from "../chaos/program.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
-import { assertSpelling, permitted, run } from "./capture.ts";
+import { SocketTime } from "../client/fake_time.ts";
+import { assertSpelling, permitted } from "./capture.ts";
+import { run } from "./patient_capture.ts";
 import { follower, leader, member, report, voters } from "../explanation/node_reports.ts";
+import { pause } from "../node/loopback.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 const real = await permitted("net", "read", "write", "run");
@@ -157,6 +160,21 @@ netTest(
     }),
 );
 
+netTest(
+  "these tests give a node more than the time of explain, as a busy machine needs it",
+  () =>
+    withNodes(reportOf, async ({ servers, config }) => {
+      for (const server of servers) {
+        const { handler } = server;
+        server.handler = (request) => pause(50).then(() => handler(request, server));
+      }
+      for (const command of [["explain"], ["client", "explain"]]) {
+        const { out } = await run(...command, "--config", config, "--timeout", "10ms");
+        assertEquals(out.split("\n")[0], SENTENCES[0]);
+      }
+    }),
+);
+
 netTest("explain exits with 8 when no node answers", async () => {
   const address = nameOf(refusingAddress());
   const line =
@@ -173,9 +191,10 @@ netTest("explain exits with 8 when no node answers", async () => {
 
 netTest("silenceAt() tells why there is no answer", async () => {
   using mute = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  assertEquals(await silenceAt({ host: "127.0.0.1", port: mute.addr.port }), "slow");
-  assertEquals(await silenceAt(refusingAddress()), "refused");
-  assertEquals(await silenceAt({ host: "nowhere.invalid", port: 1 }), "unresolvable");
+  const time = new SocketTime();
+  assertEquals(await silenceAt({ host: "127.0.0.1", port: mute.addr.port }, time), "slow");
+  assertEquals(await silenceAt(refusingAddress(), time), "refused");
+  assertEquals(await silenceAt({ host: "nowhere.invalid", port: 1 }, time), "unresolvable");
   const lost = (_: ServerAddress, signal: AbortSignal) =>
     new Promise<never>((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
   assertEquals(await silenceAt(refusingAddress(), { ...denoPlatform(), connect: lost }), "silent");

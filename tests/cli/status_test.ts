@@ -9,7 +9,7 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { SocketTime } from "../client/fake_time.ts";
 import { type Captured, permitted, SILENT_IO } from "./capture.ts";
-import { run, runWith } from "./patient_status.ts";
+import { run, runWith } from "./patient_capture.ts";
 import { answerOf, follower, leader, member, report, voters } from "../explanation/node_reports.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");

@@ -17,6 +17,7 @@ import { committedUidOf } from "../../src/storage/directory_survey.ts";
 import { IdentityError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
+import { run as runPatiently } from "../cli/patient_capture.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 
@@ -263,7 +264,7 @@ testOnLoopback(
     const address = Object.values(fixture.newAddress).join(":");
     const advice = `start it with the state machine "counter", and let it join at ${server}`;
     assertStringIncludes((await run("client", "--server", server, "register", "2", address)).err, advice);
-    assertStringIncludes((await run("explain", "--server", server)).out, advice);
+    assertStringIncludes((await runPatiently("explain", "--server", server)).out, advice);
   },
 );
 

@@ -6,7 +6,7 @@ import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { startNode } from "../../src/platform/deno/mod.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { MachineError, type StateMachine } from "../../src/machine/mod.ts";
-import { run } from "../cli/patient_status.ts";
+import { run } from "../cli/patient_capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 
 const ANSWER = new Uint8Array(64 * 1024);
