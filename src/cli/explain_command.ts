@@ -9,7 +9,7 @@ import { explainCluster, explainNode } from "../explanation/explanation.ts";
 import type { Arguments } from "./arguments.ts";
 import type { ActionContext } from "./client_context.ts";
 import { targetsOf } from "./client_asking.ts";
-import { credentialsOf } from "./credentials.ts";
+import { type Credentials, credentialsOf } from "./credentials.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import { shownOn } from "./folding.ts";
 import { clusterAdviceOf } from "./hints.ts";
@@ -17,7 +17,8 @@ import type { CliIo } from "./io.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
 import { durationMs, nodeNumber } from "./values.ts";
 
-export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
+/** @param credentials those that were read already: a token may come from a pipe, which can be read only once */
+export async function runExplain(given: Arguments, io: CliIo, credentials?: Credentials): Promise<number> {
   const [extra] = given.positionals;
   if (extra !== undefined) {
     throw new UsageError(`unexpected "${extra}"; explain takes no arguments, a node is --node ${extra}`);
@@ -28,7 +29,10 @@ export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
   const timeoutMs = timeout === undefined ? MAX_WAIT_MS : durationMs("timeout", timeout);
   // All nodes are asked: to explain one of them, the report of the leader is needed too.
   const { targets, platform } = targetsOf(given, undefined);
-  const asking = { ...credentialsOf(given), platform: io.platform ?? platform, timeoutMs };
+  const asking = {
+    ...credentials ?? { ...credentialsOf(given), platform: io.platform ?? platform },
+    timeoutMs,
+  };
   const cluster = await clusterReports(targets, asking);
   if (node !== undefined) requireKnown(cluster, node);
 
@@ -43,9 +47,12 @@ export async function runExplain(given: Arguments, io: CliIo): Promise<number> {
 }
 
 /** The same as a command of the client. */
-export function explain({ given, io }: ActionContext, [word]: readonly string[]): Promise<number> {
+export function explain(
+  { given, io, credentials }: ActionContext,
+  [word]: readonly string[],
+): Promise<number> {
   const values = new Map([...given.values, ...(word === undefined ? [] : [["node", word] as const])]);
-  return runExplain({ positionals: [], flags: given.flags, values }, io);
+  return runExplain({ positionals: [], flags: given.flags, values }, io, credentials);
 }
 
 /** Throws for a node that neither the configuration nor any member knows. */

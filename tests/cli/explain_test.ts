@@ -175,6 +175,21 @@ netTest(
     }),
 );
 
+netTest(
+  "client explain reads the file of its token once, as a pipe needs it",
+  () =>
+    withNodes(reportOf, async ({ servers, config }) => {
+      using stack = new DisposableStack();
+      const { readTextFileSync } = Deno;
+      stack.defer(() => Deno.readTextFileSync = readTextFileSync);
+      const piped = ["secret"];
+      Deno.readTextFileSync = (path) => path === "pipe" ? piped.pop() ?? "" : readTextFileSync(path);
+      const { exitCode, err } = await run("client", "--config", config, "--token-file", "pipe", "explain");
+      assertEquals([exitCode, err], [0, ""]);
+      assertEquals(servers[0]?.greetings[0]?.token, "secret");
+    }),
+);
+
 netTest("explain exits with 8 when no node answers", async () => {
   const address = nameOf(refusingAddress());
   const line =
