@@ -169,7 +169,7 @@ answer in time.`,
     details:
       `Asks all nodes that are known, and the members that they tell of, and says in sentences what they know.
 
-Exit codes: 0 explained, 2 usage, 3 configuration, 8 no node answers.`,
+Exit codes: 0 explained, 2 usage, 3 configuration, 7 another cluster answers, 8 no node answers.`,
     examples: ["drafty explain", "drafty explain --node 3", "drafty explain --server 127.0.0.1:9001 --json"],
     load: async () => (await import("./explain_command.ts")).runExplain,
   },

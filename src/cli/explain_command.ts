@@ -6,6 +6,7 @@
 import { nameOf } from "../client/mod.ts";
 import { type ClusterReports, clusterReports, MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { explainCluster, explainNode } from "../explanation/explanation.ts";
+import { statusesOf } from "../explanation/node_status.ts";
 import type { Arguments } from "./arguments.ts";
 import type { ActionContext } from "./client_context.ts";
 import { targetsOf } from "./client_asking.ts";
@@ -15,6 +16,7 @@ import { shownOn } from "./folding.ts";
 import { clusterAdviceOf } from "./hints.ts";
 import type { CliIo } from "./io.ts";
 import { jsonFrom, jsonLine } from "./json.ts";
+import { requireMeantCluster } from "./meant_cluster.ts";
 import { durationMs, nodeNumber } from "./values.ts";
 
 /** @param credentials those that were read already: a token may come from a pipe, which can be read only once */
@@ -28,12 +30,14 @@ export async function runExplain(given: Arguments, io: CliIo, credentials?: Cred
   const timeout = given.values.get("timeout");
   const timeoutMs = timeout === undefined ? MAX_WAIT_MS : durationMs("timeout", timeout);
   // All nodes are asked: to explain one of them, the report of the leader is needed too.
-  const { targets, platform } = targetsOf(given, undefined);
+  const { targets, platform, cluster: meant } = targetsOf(given, undefined);
   const asking = {
     ...credentials ?? { ...credentialsOf(given), platform: io.platform ?? platform },
     timeoutMs,
   };
   const cluster = await clusterReports(targets, asking);
+  // Before any sentence: advice about the members of another cluster would do harm to this one.
+  if (meant.id !== undefined) requireMeantCluster(await statusesOf(cluster, asking), meant);
   if (node !== undefined) requireKnown(cluster, node);
 
   const sentences = node === undefined

@@ -1,5 +1,5 @@
 /**
- * Compares the cluster of the nodes that answer `status` with the one in the configuration.
+ * Compares the cluster of the nodes that answer `status` or `explain` with the one in the configuration.
  *
  * @module
  */

@@ -7,6 +7,7 @@ import type { ClientResponseOf, Configuration, WriteObstacle } from "../../packr
 import { ClientError, DraftyClient, type ServerAddress } from "../client/mod.ts";
 import {
   type Asking,
+  type ClusterReports,
   clusterReports,
   MAX_WAIT_MS,
   newestConfiguration,
@@ -68,7 +69,14 @@ export async function statusOf(
 
 /** The status of all members, and of the other given nodes that answer. */
 export async function clusterStatuses(targets: readonly Target[], asking: Asking): Promise<NodeStatus[]> {
-  const { reports, answeredAt, unreachable } = await clusterReports(targets, asking);
+  return await statusesOf(await clusterReports(targets, asking), asking);
+}
+
+/** The same for nodes whose reports are there already. Each is asked for the rest, such as the name of its cluster. */
+export async function statusesOf(
+  { reports, answeredAt, unreachable }: ClusterReports,
+  asking: Asking,
+): Promise<NodeStatus[]> {
   const configuration = newestConfiguration(reports);
   const here = await Promise.all(reports.map(async (report) => {
     const address = answeredAt.get(report.node);

@@ -9,7 +9,7 @@ import { FakeServer, refusingAddress } from "../client/fake_server.ts";
 import { SocketTime } from "../client/fake_time.ts";
 import { assertSpelling, permitted } from "./capture.ts";
 import { run } from "./patient_capture.ts";
-import { follower, leader, member, report, voters } from "../explanation/node_reports.ts";
+import { answerOf, follower, leader, member, report, voters } from "../explanation/node_reports.ts";
 import { pause } from "../node/loopback.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
@@ -26,10 +26,12 @@ async function withNodes(
     member(id, { clientPort: servers[id - 1]?.address.port ?? missing.port });
   for (const node of [1, 2]) {
     servers.push(
-      new FakeServer(() => ({
-        ...reportOf(node),
-        configuration: { ...voters(3), index: 5, term: 1, members: [at(1), at(2), at(3)] },
-      })),
+      new FakeServer((request) =>
+        answerOf(request, {
+          ...reportOf(node),
+          configuration: { ...voters(3), index: 5, term: 1, members: [at(1), at(2), at(3)] },
+        })
+      ),
     );
   }
   // The file is older than the membership: it knows node 1 only, and a node 7 that is none any more.
@@ -80,8 +82,8 @@ netTest(
         ].join("\n").replace("ADDRESS", nameOf(missing)),
       );
       for (const { requests } of servers) {
-        // Once more after the wait for the others: what was told before it is old.
-        assertEquals(requests.map(({ type }) => type), ["ExplainRequest", "ExplainRequest"]);
+        // Once more after the wait for the others: what was told before it is old. The status names the cluster.
+        assertEquals(requests.map(({ type }) => type), ["ExplainRequest", "ExplainRequest", "StatusRequest"]);
       }
     }),
 );
@@ -187,6 +189,29 @@ netTest(
       const { exitCode, err } = await run("client", "--config", config, "--token-file", "pipe", "explain");
       assertEquals([exitCode, err], [0, ""]);
       assertEquals(servers[0]?.greetings[0]?.token, "secret");
+    }),
+);
+
+netTest(
+  "explain does not take another cluster for the one in its file",
+  () =>
+    withNodes(reportOf, async ({ config }) => {
+      const nodes = Deno.readTextFileSync(config);
+      const [uid, other] = ["0123456789abcdef0123456789abcdef", "f".repeat(32)];
+      const refusal = (meant: string) => ({
+        exitCode: 7,
+        out: "",
+        err: `drafty: node 1 belongs to cluster "drafty" (uid ${uid}), and the configuration is for ` +
+          `cluster ${meant}; correct its addresses, or its [cluster]\n`,
+      });
+      for (const command of [["explain"], ["explain", "--node", "9"], ["client", "explain"]]) {
+        Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${nodes}`);
+        assertEquals(await run(...command, "--config", config), refusal('"shop"'));
+        Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${other}"\n${nodes}`);
+        assertEquals(await run(...command, "--config", config), refusal(`"drafty" (uid ${other})`));
+      }
+      Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${uid}"\n${nodes}`);
+      assertEquals((await run("explain", "--config", config)).exitCode, 0);
     }),
 );
 
