@@ -114,7 +114,7 @@ export class Relay {
       buffer = bufferAfter(buffer, count);
       count = await this.#read(buffer, gate);
     }
-    // A client that has said all may still wait for its answer.
+    // A client that has said all still gets the answers that are made. Deno gives up those of HTTP/1.1 that are not.
     await near.closeWrite().catch(() => {});
   }
 
