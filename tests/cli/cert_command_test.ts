@@ -161,6 +161,9 @@ certTest("a node refuses files that are not its own, not a pair, or open to othe
   refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.pem` }, "is not from an authority in");
   refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.key` }, "holds no certificate");
   refuse({ ...nodeFiles(dir), ca: `${dir}/nothing` }, "there is no such file");
+  const { key } = nodeFiles(dir);
+  Deno.writeTextFileSync(key, Deno.readTextFileSync(key).replace(/^/gm, "  "));
+  refuse(nodeFiles(dir), "node-1.key holds no key that drafty can read; give one in PEM");
   Deno.chmodSync(`${dir}/node-1.key`, 0o640);
   refuse(nodeFiles(dir), "has mode 0640, so that other users can read it: chmod 600");
 });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { X509Certificate } from "node:crypto";
+import type { KeyObject, X509Certificate } from "node:crypto";
 import {
   type CertifiedName,
   DraftyError,
@@ -60,7 +60,7 @@ export function readCredentials(paths: CredentialPaths, owner: CertifiedName, no
   const [own] = certificatesIn(cert, paths.cert) as [X509Certificate];
   const problem = problemOf(own, owner, nowMs);
   if (problem !== undefined) throw new CredentialsError(`tls.cert ${paths.cert}: ${problem}`);
-  if (!belongs(key, own)) {
+  if (!own.checkPrivateKey(privateKeyIn(key, paths.key))) {
     throw new CredentialsError(
       `tls.key ${paths.key} is not the key of the certificate in ${paths.cert}; give the two files that were made together`,
     );
@@ -116,11 +116,15 @@ export function certificatesIn(text: string, path: string): X509Certificate[] {
   );
 }
 
-function belongs(key: string, own: X509Certificate): boolean {
+function privateKeyIn(text: string, path: string): KeyObject {
   try {
-    return own.checkPrivateKey(createPrivateKey(key));
+    return createPrivateKey(text);
   } catch {
-    return false; // no key at all
+    // Not the words of the error: they may quote the file.
+    throw new CredentialsError(
+      `tls.key ${path} holds no key that drafty can read; give one in PEM, as drafty cert node writes it: ` +
+        "without a password, a byte order mark or indented lines",
+    );
   }
 }
 
