@@ -5,6 +5,7 @@
  */
 import type { AddressBook, Member, MemberAddress, NodeId, Obstacle } from "../raft/types.ts";
 import { isAnyAddress } from "./any_address.ts";
+import { plainHostOf } from "./host_spelling.ts";
 
 export function shownAddress({ host, peerPort, clientPort }: MemberAddress): string {
   return `${host.includes(":") ? `[${host}]` : host}:${peerPort}:${clientPort}`;
@@ -51,7 +52,7 @@ function problemOfAddress(
   }
   const ports = [peerPort, clientPort];
   const other = members.find((member) =>
-    member.id !== node && member.host === host &&
+    member.id !== node && plainHostOf(member.host) === plainHostOf(host) &&
     (ports.includes(member.peerPort) || ports.includes(member.clientPort))
   );
   if (other === undefined) return undefined;

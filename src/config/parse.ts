@@ -10,6 +10,7 @@ import type { Table } from "./fields.ts";
 import { limitsOf } from "./limits.ts";
 import { type Preset, PRESET_NAMES, PRESETS } from "./presets.ts";
 import { isAnyAddress } from "../addresses/any_address.ts";
+import { plainHostOf } from "../addresses/host_spelling.ts";
 import { tomlRoot } from "./toml_root.ts";
 
 /** The greatest number of nodes. With each further node, a write has to wait for more of them. */
@@ -180,7 +181,7 @@ function nodesOf(root: Table, source: string): NodeAddress[] {
     const ports = { peer_port: node.peerPort, client_port: node.clientPort, http_port: node.httpPort };
     for (const [key, port] of Object.entries(ports)) {
       if (port === undefined) continue;
-      const address = `${node.host.toLowerCase()} ${port}`;
+      const address = `${plainHostOf(node.host)} ${port}`;
       const user = users.get(address);
       if (user !== undefined) {
         throw table.wrong(key, `on ${node.host} is ${user} too; give each its own port`);

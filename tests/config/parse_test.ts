@@ -211,6 +211,11 @@ const BAD: readonly (readonly [name: string, text: string, error: string])[] = [
     "f:9: nodes[2].peer_port = 8001 on 127.0.0.1 is nodes[1].peer_port too; give each its own port",
   ],
   [
+    "an address that two nodes have, in two spellings",
+    NODE_1 + NODE_2.replace("8002", "8001").replace("127.0.0.1", "localhost"),
+    "f:9: nodes[2].peer_port = 8001 on localhost is nodes[1].peer_port too; give each its own port",
+  ],
+  [
     "one port for peers and clients",
     NODE_1.replace("9001", "8001"),
     "f:5: nodes[1].client_port = 8001 on 127.0.0.1 is nodes[1].peer_port too; give each its own port",

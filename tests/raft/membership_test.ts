@@ -171,6 +171,10 @@ Deno.test("a change that makes no sense is refused before it reaches the log, wi
       register(4, { host: "127.0.0.1", peerPort: 9003, clientPort: 77 }),
       "127.0.0.1:9003:77 is taken: node 3 is at 127.0.0.1:8003:9003; give other ports",
     ],
+    [
+      register(4, { ...addressOf(2), host: "LocalHost" }),
+      "LocalHost:8002:9002 is taken: node 2 is at 127.0.0.1:8002:9002; give other ports",
+    ],
     ...[
       { ...at(5), host: "" },
       { ...at(5), peerPort: 0 },
