@@ -10,7 +10,7 @@ import {
   settledLeaderOf,
   TestServer,
 } from "./harness.ts";
-import { deregister, membersEntry, register, shown } from "./members.ts";
+import { deregister, membersAt, membersEntry, register, shown } from "./members.ts";
 import {
   appendRequest,
   appendResponse,
@@ -18,6 +18,7 @@ import {
   noop,
   preVoteRequest,
   rejoinRequest,
+  rejoinResponse,
   sentOf,
   voteResponse,
 } from "./messages.ts";
@@ -155,6 +156,17 @@ Deno.test("nobody begins anew while another change is under way, or by a leader 
   const fresh = leaderOf(VOTERS, 2, [noop(1, 1)]);
   askedBy(fresh, ROUND);
   assertEquals([memberOf(fresh, 3)?.admission, fresh.view.lastLogIndex], [0, 2]);
+});
+
+Deno.test("one of two voters does not begin anew: nobody could commit that, and its directory may come back", () => {
+  const leader = settledLeaderOf([1, 3], 2);
+  // A leader of two soon steps down without the other. The question comes just before, when that one counts as gone.
+  for (let passedMs = 0; passedMs <= ELECTION_MAX_MS; passedMs++) {
+    leader.wait(1);
+    leader.settle();
+  }
+  assertEquals(askedBy(leader, ROUND).answer.isElsewhere, false);
+  assertEquals([leader.view.role, leader.view.lastLogIndex], ["leader", 1]);
 });
 
 Deno.test("one that is no member does not begin, nor does a server that does not lead let anyone", () => {
@@ -418,4 +430,27 @@ Deno.test("a removed member that is registered again begins anew with its old di
     "follower",
     true,
   ]);
+});
+
+Deno.test("one that is told of a life after its removal forgets that removal: the next has to be committed too", () => {
+  const server = new TestServer(4, [1, 2, 3, 4]);
+  const removal = appendRequest({ term: 1, entries: [membersEntry(1, 1, VOTERS)], leaderCommit: 1 });
+  server.receiveDurably(1, removal);
+  server.receiveDurably(1, { type: "LifeNotice", term: 1, life: 2, hasForgotten: false });
+  const { part } = server.view;
+  assert(part.name === "rejoining");
+  const { round } = part;
+  const begun = (member: Member) => member.id === 4 ? { ...member, life: 3, admission: round } : member;
+  const committed = membersAt(3, 1, VOTERS, [4]);
+  const configurations = [{ ...committed, members: committed.members.map(begun) }];
+  server.receiveDurably(1, rejoinResponse({ term: 1, round, isAdmitted: true, life: 3, configurations }));
+  const entries = [
+    membersEntry(2, 1, VOTERS, [4]),
+    membersEntry(3, 1, VOTERS, [4], begun),
+    membersEntry(4, 1, VOTERS),
+  ];
+  server.receiveDurably(1, { ...removal, prevLogIndex: 1, prevLogTerm: 1, entries, leaderCommit: 3 });
+  assertEquals([server.view.life, server.view.lastLogIndex], [3, 4]);
+  for (let timeouts = 0; timeouts < 3; timeouts++) server.wait(ELECTION_MAX_MS);
+  assertEquals(eventsOf(server.settle(), "removed"), []);
 });
