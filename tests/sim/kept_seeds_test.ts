@@ -1,4 +1,12 @@
-/** Seeds that failed once, and why. */
+/**
+ * Seeds that failed once, and why they did then.
+ *
+ * A seed replays its story only until the simulator or the nodes draw, send or wait differently. After that it is just
+ * another run, and many of these pass even without their fix. So a seed here guards no fix: each needs a test or a
+ * scenario of its own. Those for the simulator's own mistakes are in `fair_demands_test.ts` and `checker_test.ts`.
+ *
+ * @module
+ */
 import { assertEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
 import { stormOf } from "../../src/sim/storm.ts";
