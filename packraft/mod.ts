@@ -64,5 +64,6 @@ export * from "./messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
 export * from "./store_messages.ts";
+export { hideTlsChain } from "./tls_chain.ts";
 export { limitTlsIntake } from "./tls_intake.ts";
 export * from "./versionstamps.ts";

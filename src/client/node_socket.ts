@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { limitTlsIntake } from "../../packraft/mod.ts";
+import { hideTlsChain, limitTlsIntake } from "../../packraft/mod.ts";
 import { requireCertificateChecks, requireClusterNode, requirePair } from "./certificate_checks.ts";
 import { PermissionError } from "./errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
@@ -90,6 +90,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     // The name in the certificate counts, and not the address: nodes move.
     checkServerIdentity: () => undefined,
   });
+  hideTlsChain(socket);
   socket.once("connect", () => limitTlsIntake(socket));
   return socket.setNoDelay(true);
 }

@@ -16,6 +16,7 @@ import type { Server } from "node:net";
 import {
   type CertifiedName,
   genuineCertificate,
+  hideTlsChain,
   limitTlsIntake,
   nameInCertificate,
 } from "../../../packraft/mod.ts";
@@ -66,6 +67,7 @@ export class TlsIdentity {
     };
     const socket = connect(options);
     socket.setNoDelay(true);
+    hideTlsChain(socket);
     socket.once("connect", () => limitTlsIntake(socket));
     const abort = () => socket.destroy();
     signal.addEventListener("abort", abort, { once: true });
