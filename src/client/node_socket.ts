@@ -70,7 +70,7 @@ export async function connectSocket(
 
 async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
   const { connect } = await import("node:net");
-  return connect({ host, port, noDelay: true });
+  return withPermissionKept(connect({ host, port, noDelay: true }));
 }
 
 async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck): Promise<Socket> {
@@ -92,7 +92,25 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
   });
   hideTlsChain(socket);
   socket.once("connect", () => limitTlsIntake(socket));
-  return socket.setNoDelay(true);
+  return withPermissionKept(socket).setNoDelay(true);
+}
+
+/**
+ * With `--allow-net=NAME`, Deno 2.9 lets a socket reach the addresses of that name. But it forgets that after the first
+ * address, and at the second it throws where nobody can catch it. Deno does not document the handle that is used here,
+ * and a test notices if it changes. Other runtimes have no such permission.
+ */
+function withPermissionKept(socket: Socket): Socket {
+  const handle = (): { setNetPermToken?(permission: unknown): void } =>
+    Object(Reflect.get(socket, "_handle"));
+  const first = handle();
+  const permit = first.setNetPermToken?.bind(first);
+  if (permit === undefined) return socket;
+  first.setNetPermToken = (permission) => {
+    permit(permission);
+    socket.on("connectionAttempt", () => handle() === first || handle().setNetPermToken?.(permission));
+  };
+  return socket;
 }
 
 class SocketStream implements ByteStream {

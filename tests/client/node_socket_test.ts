@@ -1,0 +1,14 @@
+/** What happens before a connection through `node:net` stands. */
+import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { testOnProcesses } from "../chaos/registration.ts";
+import { run } from "../gateways/kv_clients.ts";
+import { HOST } from "../node/loopback.ts";
+
+testOnProcesses("a program that may connect to one name only reaches its second address", async () => {
+  using listener = Deno.listen({ hostname: HOST, port: 0 });
+  const { port } = listener.addr;
+  const program = fileURLToPath(new URL("second_address.ts", import.meta.url));
+  const flags = ["--quiet", "--no-lock", "--no-prompt", `--allow-net=localhost:${port},[::1]:${port}`];
+  assertEquals(await run(Deno.execPath(), ["run", ...flags, program, `${port}`]), "connected\n");
+});
