@@ -39,6 +39,7 @@ export async function connectSocket(
   const socket = tls === undefined ? await openSocket(address) : await openTlsSocket(address, tls);
   const abort = () => socket.destroy();
   signal.addEventListener("abort", abort);
+  if (signal.aborted) abort(); // while the modules were loaded
   let isOpen = false;
   socket.once("connect", () => isOpen = true);
   try {
