@@ -4,8 +4,9 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
-import { accessWith, bytesOf, Door } from "./door.ts";
+import { accessWith, bytesOf, Door, exchangeWith } from "./door.ts";
 
 const WATCH_A = "0a05 0a03026100";
 const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
@@ -153,6 +154,45 @@ Deno.test("a watch that the node has ended counts until its answer has left", as
   door.watchersGone.resolve();
   await settled();
   assertEquals(countedBytesOf(door), 0);
+});
+
+/** A watch whose client never takes its end, and whose token has just been taken back. */
+async function watchWithoutToken() {
+  const door = new Door(accessWith({ gone: "read", writer: "write" }));
+  const closings: string[] = [];
+  const line = { closeAsStalled: (why: string) => void closings.push(why) };
+  const ask = (token: string, path: string, hex: string) =>
+    door.respond(path, bytesOf(hex), { authorization: `Bearer ${token}` }, {
+      exchange: { ...exchangeWith("127.0.0.1"), line },
+    });
+  await ask("gone", "/kv/watch", WATCH_A);
+  door.access.replace(accessWith({ writer: "write" }).grants ?? []);
+  return { door, closings, write: () => ask("writer", "/kv/atomic_write", SET_B) };
+}
+
+Deno.test("a token that was taken back cannot keep the room of its watches", async () => {
+  const { door, closings } = await watchWithoutToken();
+  door.clock.pass(DEFAULT_LIMITS.idleTimeoutMs - 1);
+  assertEquals(closings, []);
+  door.clock.pass(1);
+  assertMatch(closings.join(), /^has not taken the end of a watch 60 s after its token was taken back/);
+});
+
+Deno.test("its connection stays if it takes the end of its watches", async () => {
+  const { door, closings } = await watchWithoutToken();
+  door.watchersGone.resolve();
+  await settled();
+  door.clock.pass(DEFAULT_LIMITS.idleTimeoutMs);
+  assertEquals(closings, []);
+});
+
+Deno.test("its connection stays while another token writes on it, as behind a proxy", async () => {
+  const { door, closings, write } = await watchWithoutToken();
+  assertEquals((await write()).status, 200);
+  door.clock.pass(DEFAULT_LIMITS.idleTimeoutMs);
+  assertEquals(closings.length, 0);
+  door.clock.pass(DEFAULT_LIMITS.idleTimeoutMs);
+  assertEquals(closings.length, 1);
 });
 
 Deno.test("a new watch does not begin with a read that is older than itself", async () => {

@@ -81,6 +81,7 @@ interface Account {
   bytes: number;
   hasWritten: boolean;
   writesUnderWay: number;
+  endedWrites: number;
   /** Whether a write has ended since the last sweep. */
   isFresh: boolean;
 }
@@ -119,6 +120,7 @@ export class OwedAnswers {
       return await write();
     } finally {
       account.writesUnderWay--;
+      account.endedWrites++;
       account.isFresh = true;
     }
   }
@@ -134,6 +136,24 @@ export class OwedAnswers {
       if (this.#hasRoom(line, bytes.length)) return this.#add(line, bytes.length, bytes);
       return this.#makeAgain(line, bytes.length, shortBytes, make);
     });
+  }
+
+  /**
+   * Closes a connection when it has not written for `idle_timeout_ms`. The returned function prevents that.
+   *
+   * @param why gets that time in seconds
+   */
+  closeLater(line: ClientLine, why: (limitS: number) => string): () => void {
+    const account = this.#accountOf(line);
+    const { idleTimeoutMs } = this.#limits;
+    const wait = (endedWrites: number): () => void =>
+      this.#clock.after(idleTimeoutMs, () => {
+        if (account.writesUnderWay > 0 || account.endedWrites > endedWrites) {
+          cancel = wait(account.endedWrites);
+        } else line.closeAsStalled(`${why(idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
+      });
+    let cancel = wait(account.endedWrites);
+    return () => cancel();
   }
 
   /** Refuses those that wait. */
@@ -179,7 +199,7 @@ export class OwedAnswers {
   #accountOf(line: ClientLine): Account {
     let account = this.#accounts.get(line);
     if (account === undefined) {
-      account = { bytes: 0, hasWritten: false, writesUnderWay: 0, isFresh: false };
+      account = { bytes: 0, hasWritten: false, writesUnderWay: 0, endedWrites: 0, isFresh: false };
       this.#accounts.set(line, account);
     }
     return account;

@@ -83,7 +83,7 @@ export class Visitors {
     for (const [identity, { store, watches }] of this.#known) {
       if (this.#options.callers.access.isCurrent(identity)) continue;
       this.#known.delete(identity);
-      watches.close();
+      watches.dismiss();
       store.close();
     }
   }

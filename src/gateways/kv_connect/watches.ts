@@ -40,6 +40,12 @@ export interface WatchLimits {
   readonly places: Places;
 }
 
+/** The answer of a watch, from its beginning until it has left. */
+interface Unsent {
+  readonly line: ClientLine;
+  cancelClosing?: () => void;
+}
+
 /** All watches of one token at one node. */
 export class Watches {
   readonly #store: ConnectStore;
@@ -47,6 +53,7 @@ export class Watches {
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #bodies = new Set<WatchBody>();
+  readonly #unsent = new Set<Unsent>();
   readonly #countsByLine = new WeakMap<ClientLine, number>();
   readonly #pace: FramePace;
   #cancelCheck: (() => void) | undefined;
@@ -96,6 +103,13 @@ export class Watches {
       },
     });
     this.#bodies.add(body);
+    const unsent: Unsent = { line };
+    this.#unsent.add(unsent);
+    const release = () => {
+      this.#unsent.delete(unsent);
+      unsent.cancelClosing?.();
+      giveBack();
+    };
     this.#cancelCheck ??= this.#clock.after(CHECK_MS, () => void this.#check());
     try {
       await shared.begun;
@@ -103,14 +117,14 @@ export class Watches {
       // If this node has ended it meanwhile, the error says only that. Clients do not try again after such a one.
       const wasEnded = shared.isOver;
       body.end();
-      giveBack();
+      release();
       throw wasEnded ? new NotDoneError("this node cannot begin a watch at the moment") : error;
     }
     void whenSent().then(() => {
       // Deno neither reads nor cancels the body if the connection has gone by now.
       body.cancel();
       // Not when the watch ends: Deno keeps its answer until the client has taken the rest.
-      giveBack();
+      release();
     });
     return body.stream;
   }
@@ -120,6 +134,20 @@ export class Watches {
     this.#isClosed = true;
     this.#cancelCheck?.();
     this.#endAll();
+  }
+
+  /**
+   * Closes, because the token was taken back. A client that never takes the end of its watches would keep their room for
+   * ever, and only closing its connection makes Deno let go.
+   */
+  dismiss(): void {
+    this.close();
+    for (const unsent of this.#unsent) {
+      unsent.cancelClosing = this.#limits.answers.closeLater(
+        unsent.line,
+        (limitS) => `has not taken the end of a watch ${limitS} s after its token was taken back`,
+      );
+    }
   }
 
   /**
