@@ -5,8 +5,8 @@
  * whole connection we know what its watches have handed over, and what has left. The difference counts.
  *
  * Nobody knows how long a frame is before it is made, so until then it counts as a long one. When the room is full, each
- * connection makes one frame at a time, after the one before has left. So a client that reads is never stopped, and
- * nobody has to be closed.
+ * connection makes one frame at a time, after the one before has left. So a client that reads all its watches is never
+ * stopped, and nobody has to be closed.
  *
  * @module
  */
