@@ -7,7 +7,7 @@ function requestOf(byteCount: number, body: BodyInit): Request {
 }
 
 function readerWith(roomBytes: number): BodyReader {
-  return new BodyReader({ wallMs: () => 0, after: () => () => {} }, roomBytes);
+  return new BodyReader({ wallMs: () => 0, nowMs: () => 0, after: () => () => {} }, roomBytes);
 }
 
 const echo = (body: Uint8Array) => Promise.resolve(body);

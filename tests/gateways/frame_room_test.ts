@@ -1,20 +1,35 @@
 /** The room for frames of watches that have not left: who may make one, and who is woken. */
 import { assertEquals } from "@std/assert";
-import type { Outflow } from "../../src/gateways/http/mod.ts";
+import type { ClientLine, Outflow } from "../../src/gateways/http/mod.ts";
 import {
   FrameRoom,
   type Outlet,
   SHORT_FRAME_BYTES as FRAME,
 } from "../../src/gateways/kv_connect/frame_room.ts";
+import { ManualClock } from "./door.ts";
+
+const TIMEOUT_MS = 5_000;
+
+function roomOf(frameCount = 4, clock = new ManualClock()): FrameRoom {
+  const mayClose = (line: ClientLine) => line instanceof Line && !line.isWriting;
+  return new FrameRoom({ limitBytes: frameCount * FRAME, clock, frameTimeoutMs: TIMEOUT_MS, mayClose });
+}
 
 /** A connection of HTTP/2 whose client takes what the test says. */
-class Line implements Outflow {
+class Line implements ClientLine, Outflow {
+  readonly outflow = this;
+  isWriting = false;
+  isClosed = false;
   takenBytes = 0;
   onTaken: (() => void) | undefined;
   /** The names of the watches that were woken. */
   readonly woken: string[] = [];
 
   constructor(readonly room: FrameRoom) {}
+
+  closeAsStalled(): void {
+    this.isClosed = true;
+  }
 
   watch(name = ""): Outlet {
     return this.room.outletOn(this, () => this.woken.push(name));
@@ -36,7 +51,7 @@ class Line implements Outflow {
 }
 
 Deno.test("a frame counts as a long one while it is made, then with its length, until it has left", () => {
-  const room = new FrameRoom(4 * FRAME);
+  const room = roomOf();
   const line = new Line(room);
   const watch = line.watch();
   assertEquals([watch.mayMake(), watch.mayMake(), room.bytes], [true, true, FRAME]);
@@ -50,7 +65,7 @@ Deno.test("a frame counts as a long one while it is made, then with its length, 
 });
 
 Deno.test("a change that all watch begins no more frames than the room holds", () => {
-  const line = new Line(new FrameRoom(4 * FRAME));
+  const line = new Line(roomOf());
   const watches = Array.from({ length: 190 }, () => line.watch());
   assertEquals(watches.filter((watch) => watch.mayMake()).length, 4);
   for (const watch of watches.slice(0, 4)) watch.handOver(FRAME);
@@ -58,7 +73,7 @@ Deno.test("a change that all watch begins no more frames than the room holds", (
 });
 
 Deno.test("with the room full, a client that reads gets its frames one by one, in their order", () => {
-  const room = new FrameRoom(4 * FRAME);
+  const room = roomOf();
   for (let count = 0; count < 4; count++) new Line(room).sent(FRAME);
   const line = new Line(room);
   line.sent(FRAME);
@@ -72,7 +87,7 @@ Deno.test("with the room full, a client that reads gets its frames one by one, i
 });
 
 Deno.test("a watch beside a paused one goes on as soon as others give room back", () => {
-  const room = new FrameRoom(4 * FRAME);
+  const room = roomOf();
   const line = new Line(room);
   line.sent(2 * FRAME);
   const deaf = new Line(room).sent(2 * FRAME);
@@ -82,4 +97,46 @@ Deno.test("a watch beside a paused one goes on as soon as others give room back"
   deaf.close();
   deaf.close();
   assertEquals([line.woken, watch.mayMake(), room.bytes], [["waiting"], true, 3 * FRAME]);
+});
+
+Deno.test("room that becomes free goes to one watch of each connection in turn", () => {
+  const room = roomOf();
+  const [greedy, modest] = [new Line(room), new Line(room)];
+  for (const line of [greedy, modest]) line.sent(FRAME);
+  const leaving = new Line(room).sent(2 * FRAME);
+  for (const line of [greedy, greedy, greedy, modest]) assertEquals(line.watch().mayMake(), false);
+  leaving.close();
+  assertEquals([greedy.woken.length, modest.woken.length], [1, 1]);
+});
+
+Deno.test("when a watch waits in vain, those who hold most are closed, but nobody who writes or reads", () => {
+  const clock = new ManualClock();
+  const room = roomOf(20, clock);
+  const lines = [1, 2, 3, 4, 20].map((frameCount) => {
+    const line = new Line(room);
+    line.sent(frameCount * FRAME);
+    return line;
+  });
+  const [paused, , , , writer] = lines as [Line, Line, Line, Line, Line];
+  writer.isWriting = true;
+  const closed = () => lines.map(({ isClosed }) => isClosed);
+  for (let count = 0; count < 3; count++) clock.pass(TIMEOUT_MS);
+  assertEquals(paused.watch().mayMake(), false);
+  clock.pass(TIMEOUT_MS);
+  assertEquals(closed(), Array(5).fill(false));
+  const reader = new Line(room);
+  reader.sent(10 * FRAME);
+  clock.pass(TIMEOUT_MS);
+  assertEquals([closed(), reader.isClosed], [[false, false, true, true, false], false]);
+});
+
+Deno.test("nobody is closed because the store is slow to give the frames", () => {
+  const clock = new ManualClock();
+  const line = new Line(roomOf(4, clock));
+  const watches = Array.from({ length: 5 }, () => line.watch());
+  assertEquals(watches.filter((watch) => watch.mayMake()).length, 4);
+  for (let count = 0; count < 3; count++) clock.pass(TIMEOUT_MS);
+  for (const watch of watches) watch.close();
+  clock.pass(TIMEOUT_MS);
+  assertEquals([line.isClosed, clock.timerCount], [false, 0]);
 });

@@ -175,6 +175,20 @@ Deno.test("a connection is not closed while it writes, for its client would writ
   assertEquals([busy.line.closedBecause, waiting.line.closedBecause], [undefined, undefined]);
 });
 
+Deno.test("a connection may be closed for other reasons when its last write is long ago", async () => {
+  const [room, line, done] = [new Room(), new Line(), Promise.withResolvers<void>()];
+  assertEquals(room.answers.mayClose(line), true);
+  const write = room.write(line, done.promise);
+  await room.passSeconds(13);
+  assertEquals(room.answers.mayClose(line), false);
+  done.resolve();
+  await write;
+  await room.passSeconds(12);
+  assertEquals(room.answers.mayClose(line), false);
+  await room.passSeconds(1);
+  assertEquals(room.answers.mayClose(line), true);
+});
+
 Deno.test("only those are closed who are in the way, the longest first", async () => {
   const room = new Room();
   const paused = await room.ask(1_000);

@@ -5,15 +5,21 @@
  * whole connection we know what its watches have handed over, and what has left. The difference counts.
  *
  * Nobody knows how long a frame is before it is made, so until then it counts as a long one. When the room is full, each
- * connection makes one frame at a time, after the one before has left. So a client that reads all its watches is never
- * stopped, and nobody has to be closed.
+ * connection makes one frame at a time, after the one before has left. So a client that reads all its watches goes on.
+ *
+ * But one watch that is not read then stops the others on its connection. So if a watch waits in vain, the stalled
+ * connections that hold most are closed. Their clients begin their watches anew when they read on.
  *
  * @module
  */
-import type { Outflow } from "../http/mod.ts";
+import type { ClientLine, Outflow } from "../http/mod.ts";
+import type { Clock } from "./clock.ts";
 
 /** Deno takes this much of a stream at once in any case. Longer frames also count among the long answers. */
 export const SHORT_FRAME_BYTES = 64 * 1024;
+
+/** Closing frees this part of the room, so that all who wait get a turn. */
+const FREED_PART = 1 / 4;
 
 /** The way out for the frames of one watch. */
 export interface Outlet {
@@ -35,22 +41,38 @@ interface Watch {
 
 /** The watches of one connection. */
 interface Account {
+  readonly line: ClientLine;
   readonly outflow: Outflow;
   readonly making: Set<Watch>;
   readonly waiting: Set<Watch>;
   handedBytes: number;
   countedBytes: number;
+  /** Whether it could make a frame since the last sweep. */
+  hasMoved: boolean;
+}
+
+export interface FrameRoomOptions {
+  readonly limitBytes: number;
+  readonly clock: Pick<Clock, "after">;
+  /** For how long a connection makes no frame before it counts as stalled. */
+  readonly frameTimeoutMs: number;
+  /** False for a connection whose client may still wait for the answer to a write. */
+  readonly mayClose: (line: ClientLine) => boolean;
 }
 
 export class FrameRoom {
   readonly limitBytes: number;
-  readonly #accounts = new WeakMap<Outflow, Account>();
-  /** The accounts in which a watch waits. */
+  readonly #options: FrameRoomOptions;
+  readonly #accounts = new WeakMap<ClientLine, Account>();
+  /** The accounts that count, and those in which a watch waits, in the order of their turns. */
+  readonly #holding = new Set<Account>();
   readonly #waiting = new Set<Account>();
   #bytes = 0;
+  #cancelSweep: (() => void) | undefined;
 
-  constructor(limitBytes: number) {
-    this.limitBytes = limitBytes;
+  constructor(options: FrameRoomOptions) {
+    this.limitBytes = options.limitBytes;
+    this.#options = options;
   }
 
   /** What counts now. */
@@ -58,9 +80,9 @@ export class FrameRoom {
     return this.#bytes;
   }
 
-  outletOn(outflow: Outflow | undefined, wake: () => void): Outlet {
-    if (outflow === undefined) return FREE_OUTLET;
-    const account = this.#accountOf(outflow);
+  outletOn(line: ClientLine, wake: () => void): Outlet {
+    if (line.outflow === undefined) return FREE_OUTLET;
+    const account = this.#accountOf(line, line.outflow);
     const watch = { wake, handedBytes: 0 };
     const handOver = (byteCount: number) => {
       watch.handedBytes += byteCount;
@@ -72,8 +94,11 @@ export class FrameRoom {
       mayMake: () => {
         if (account.making.has(watch)) return true;
         account.waiting.add(watch);
-        this.#letIn(account);
-        return account.making.has(watch);
+        this.#waiting.add(account);
+        this.#changed(account);
+        if (account.making.has(watch)) return true;
+        this.#sweepLater();
+        return false;
       },
       handOver,
       close() {
@@ -83,50 +108,84 @@ export class FrameRoom {
     };
   }
 
+  close(): void {
+    this.#cancelSweep?.();
+  }
+
   get #isFull(): boolean {
     return this.#bytes + SHORT_FRAME_BYTES > this.limitBytes;
   }
 
-  #accountOf(outflow: Outflow): Account {
-    const known = this.#accounts.get(outflow);
+  #accountOf(line: ClientLine, outflow: Outflow): Account {
+    const known = this.#accounts.get(line);
     if (known !== undefined) return known;
-    const account: Account = {
-      outflow,
-      making: new Set(),
-      waiting: new Set(),
-      handedBytes: 0,
-      countedBytes: 0,
-    };
-    this.#accounts.set(outflow, account);
+    const [making, waiting] = [new Set<Watch>(), new Set<Watch>()];
+    const account = { line, outflow, making, waiting, handedBytes: 0, countedBytes: 0, hasMoved: true };
+    this.#accounts.set(line, account);
     outflow.onTaken = () => this.#changed(account);
     return account;
   }
 
   #changed(account: Account): void {
     this.#count(account);
-    this.#letIn(account);
-    for (const other of this.#waiting) {
+    if (account.waiting.size === 0) this.#waiting.delete(account);
+    else if (account.countedBytes < SHORT_FRAME_BYTES) this.#letOneIn(account);
+    // One of each connection in turn. Else one that never reads would take all room that becomes free.
+    for (const next of this.#waiting) {
       if (this.#isFull) return;
-      this.#letIn(other);
+      this.#letOneIn(next);
     }
   }
 
   #count(account: Account): void {
-    // Other answers of the connection may have left in part. They have limits of their own.
-    const unsentBytes = Math.max(0, account.handedBytes - account.outflow.takenBytes);
-    const bytes = unsentBytes + account.making.size * SHORT_FRAME_BYTES;
+    const bytes = unsentBytesOf(account) + account.making.size * SHORT_FRAME_BYTES;
     this.#bytes += bytes - account.countedBytes;
     account.countedBytes = bytes;
+    if (bytes > 0) this.#holding.add(account);
+    else this.#holding.delete(account);
   }
 
-  #letIn(account: Account): void {
-    for (const watch of account.waiting) {
-      if (this.#isFull && account.countedBytes >= SHORT_FRAME_BYTES) return void this.#waiting.add(account);
-      account.waiting.delete(watch);
-      account.making.add(watch);
-      this.#count(account);
-      watch.wake();
-    }
+  #letOneIn(account: Account): void {
+    const [watch] = account.waiting;
+    if (watch === undefined) return;
+    account.waiting.delete(watch);
+    account.making.add(watch);
+    account.hasMoved = true;
+    this.#count(account);
     this.#waiting.delete(account);
+    if (account.waiting.size > 0) this.#waiting.add(account);
+    watch.wake();
   }
+
+  #sweepLater(): void {
+    this.#cancelSweep ??= this.#options.clock.after(this.#options.frameTimeoutMs, () => {
+      this.#cancelSweep = undefined;
+      if (this.#waiting.values().some(({ hasMoved }) => !hasMoved)) this.#closeStalled();
+      for (const account of this.#holding) account.hasMoved = false;
+      if (this.#waiting.size > 0) this.#sweepLater();
+    });
+  }
+
+  #closeStalled(): void {
+    const { frameTimeoutMs, mayClose } = this.#options;
+    const stalled = [...this.#holding]
+      .filter((one) => !one.hasMoved && unsentBytesOf(one) >= SHORT_FRAME_BYTES && mayClose(one.line))
+      .sort((one, other) => other.countedBytes - one.countedBytes);
+    // Their bytes stop counting a moment later, when Deno has let go of their watches.
+    let wantedBytes = this.limitBytes * FREED_PART;
+    for (const { line, countedBytes } of stalled) {
+      if (wantedBytes <= 0) return;
+      wantedBytes -= countedBytes;
+      line.closeAsStalled(
+        `has left ${countedBytes} B of its watches unread while a watch waited for ${
+          frameTimeoutMs / 1_000
+        } s (limits.frame_timeout_ms)`,
+      );
+    }
+  }
+}
+
+/** Other answers of the connection may have left in part. They have limits of their own. */
+function unsentBytesOf({ handedBytes, outflow }: Account): number {
+  return Math.max(0, handedBytes - outflow.takenBytes);
 }

@@ -79,7 +79,12 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
     this.#reads = new Places(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, 1);
     this.#watches = new Places(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, OWN_WATCHES);
-    this.#frames = new FrameRoom(shares.httpAnswerBytes);
+    this.#frames = new FrameRoom({
+      limitBytes: shares.httpAnswerBytes,
+      clock,
+      frameTimeoutMs: limits.frameTimeoutMs,
+      mayClose: (line) => this.#answers.mayClose(line),
+    });
     this.#visitors = new Visitors(options, {
       answers: this.#answers,
       frames: this.#frames,
@@ -136,6 +141,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#visitors.close();
     this.#bodies.close();
     this.#answers.close();
+    this.#frames.close();
   }
 
   /** Ends the requests that are still under way. */

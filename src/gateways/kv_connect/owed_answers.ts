@@ -79,9 +79,9 @@ interface Waiting {
 /** What is known of one connection. */
 interface Account {
   bytes: number;
-  hasWritten: boolean;
   writesUnderWay: number;
-  endedWrites: number;
+  /** When the last write has ended; undefined if there was none. */
+  wroteMs: number | undefined;
   /** Whether a write has ended since the last sweep. */
   isFresh: boolean;
 }
@@ -114,13 +114,12 @@ export class OwedAnswers {
   /** Keeps a connection open while one of its writes is under way. */
   async whileWriting<Result>(line: ClientLine, write: () => Promise<Result>): Promise<Result> {
     const account = this.#accountOf(line);
-    account.hasWritten = true;
     account.writesUnderWay++;
     try {
       return await write();
     } finally {
       account.writesUnderWay--;
-      account.endedWrites++;
+      account.wroteMs = this.#clock.nowMs();
       account.isFresh = true;
     }
   }
@@ -138,21 +137,26 @@ export class OwedAnswers {
     });
   }
 
+  /** Whether a connection has not written for `idle_timeout_ms`, so that its client has had time for those answers. */
+  mayClose(line: ClientLine): boolean {
+    const { writesUnderWay, wroteMs = -Infinity } = this.#accountOf(line);
+    return writesUnderWay === 0 && this.#clock.nowMs() - wroteMs > this.#limits.idleTimeoutMs;
+  }
+
   /**
    * Closes a connection when it has not written for `idle_timeout_ms`. The returned function prevents that.
    *
    * @param why gets that time in seconds
    */
   closeLater(line: ClientLine, why: (limitS: number) => string): () => void {
-    const account = this.#accountOf(line);
     const { idleTimeoutMs } = this.#limits;
-    const wait = (endedWrites: number): () => void =>
+    const wait = (): () => void =>
       this.#clock.after(idleTimeoutMs, () => {
-        if (account.writesUnderWay > 0 || account.endedWrites > endedWrites) {
-          cancel = wait(account.endedWrites);
-        } else line.closeAsStalled(`${why(idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
+        if (this.mayClose(line)) {
+          line.closeAsStalled(`${why(idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
+        } else cancel = wait();
       });
-    let cancel = wait(account.endedWrites);
+    let cancel = wait();
     return () => cancel();
   }
 
@@ -199,7 +203,7 @@ export class OwedAnswers {
   #accountOf(line: ClientLine): Account {
     let account = this.#accounts.get(line);
     if (account === undefined) {
-      account = { bytes: 0, hasWritten: false, writesUnderWay: 0, endedWrites: 0, isFresh: false };
+      account = { bytes: 0, writesUnderWay: 0, wroteMs: undefined, isFresh: false };
       this.#accounts.set(line, account);
     }
     return account;
@@ -264,7 +268,7 @@ export class OwedAnswers {
 
   /** Returns whether it has closed the connection. */
   #maybeClose({ line, stalledMs }: OwedAnswer): boolean {
-    const [limitMs, setting] = this.#accountOf(line).hasWritten
+    const [limitMs, setting] = this.#accountOf(line).wroteMs !== undefined
       ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
       : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
     // The first sweep may have come right after a piece was taken.

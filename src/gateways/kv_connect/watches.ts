@@ -211,7 +211,7 @@ class WatchBody {
     this.#shared = shared;
     this.#parts = parts;
     this.#leave = shared.join(() => this.#wake?.());
-    this.#outlet = parts.limits.frames.outletOn(parts.line.outflow, () => this.#wake?.());
+    this.#outlet = parts.limits.frames.outletOn(parts.line, () => this.#wake?.());
     this.stream = new ReadableStream({
       pull: async (controller) => {
         const piece = await this.#nextPiece();
