@@ -124,6 +124,9 @@ testOnProcesses(
         await Promise.all(watches.map((frames) => frames.cancel()));
         const mostBytes = limitBytes + (connections + 1) * 2 * frameBytes;
         assertLessOrEqual(await figureOf(node, "bytes", "http_frames"), mostBytes);
+        await eventually("a connection that is closed", PATIENCE_MS, () => {
+          return node.countLogged(/closed, has left \d+ B of its watches unread/) > 0;
+        });
       }
       await untilNothingCounts(node);
     });
