@@ -130,6 +130,27 @@ Deno.test("when a watch waits in vain, those who hold most are closed, but nobod
   assertEquals([closed(), reader.isClosed], [[false, false, true, true, false], false]);
 });
 
+Deno.test("a slow client that reads on is not closed, though it holds most and begins no frame", () => {
+  const clock = new ManualClock();
+  const room = roomOf(10, clock);
+  const [slow, paused] = [new Line(room), new Line(room)];
+  const beside = paused.sent(2 * FRAME);
+  const long = slow.sent(20 * FRAME);
+  assertEquals(paused.watch().mayMake(), false);
+  const passSweep = (pieceBytes: number) => {
+    long.handOver(pieceBytes);
+    slow.take(FRAME);
+    // A ping that leaves does not show that a client reads all its watches.
+    beside.handOver(4);
+    paused.take(4);
+    clock.pass(TIMEOUT_MS);
+  };
+  for (const pieceBytes of [0, 0, FRAME, FRAME]) passSweep(pieceBytes);
+  assertEquals([slow.isClosed, paused.isClosed], [false, true]);
+  clock.pass(TIMEOUT_MS);
+  assertEquals(slow.isClosed, true);
+});
+
 Deno.test("nobody is closed because the store is slow to give the frames", () => {
   const clock = new ManualClock();
   const line = new Line(roomOf(4, clock));

@@ -49,12 +49,14 @@ interface Account {
   countedBytes: number;
   /** Whether it could make a frame since the last sweep. */
   hasMoved: boolean;
+  /** What had not left at the last sweep, and what was handed over since. */
+  dueBytes: number;
 }
 
 export interface FrameRoomOptions {
   readonly limitBytes: number;
   readonly clock: Pick<Clock, "after">;
-  /** For how long a connection makes no frame before it counts as stalled. */
+  /** For how long a connection makes no frame, and takes none, before it counts as stalled. */
   readonly frameTimeoutMs: number;
   /** False for a connection whose client may still wait for the answer to a write. */
   readonly mayClose: (line: ClientLine) => boolean;
@@ -87,6 +89,7 @@ export class FrameRoom {
     const handOver = (byteCount: number) => {
       watch.handedBytes += byteCount;
       account.handedBytes += byteCount;
+      account.dueBytes += Math.max(0, byteCount);
       account.making.delete(watch);
       this.#changed(account);
     };
@@ -120,7 +123,16 @@ export class FrameRoom {
     const known = this.#accounts.get(line);
     if (known !== undefined) return known;
     const [making, waiting] = [new Set<Watch>(), new Set<Watch>()];
-    const account = { line, outflow, making, waiting, handedBytes: 0, countedBytes: 0, hasMoved: true };
+    const account = {
+      line,
+      outflow,
+      making,
+      waiting,
+      handedBytes: 0,
+      countedBytes: 0,
+      hasMoved: true,
+      dueBytes: 0,
+    };
     this.#accounts.set(line, account);
     outflow.onTaken = () => this.#changed(account);
     return account;
@@ -161,7 +173,10 @@ export class FrameRoom {
     this.#cancelSweep ??= this.#options.clock.after(this.#options.frameTimeoutMs, () => {
       this.#cancelSweep = undefined;
       if (this.#waiting.values().some(({ hasMoved }) => !hasMoved)) this.#closeStalled();
-      for (const account of this.#holding) account.hasMoved = false;
+      for (const account of this.#holding) {
+        account.hasMoved = false;
+        account.dueBytes = unsentBytesOf(account);
+      }
       if (this.#waiting.size > 0) this.#sweepLater();
     });
   }
@@ -169,7 +184,7 @@ export class FrameRoom {
   #closeStalled(): void {
     const { frameTimeoutMs, mayClose } = this.#options;
     const stalled = [...this.#holding]
-      .filter((one) => !one.hasMoved && unsentBytesOf(one) >= SHORT_FRAME_BYTES && mayClose(one.line))
+      .filter((one) => isStalled(one) && mayClose(one.line))
       .sort((one, other) => other.countedBytes - one.countedBytes);
     // Their bytes stop counting a moment later, when Deno has let go of their watches.
     let wantedBytes = this.limitBytes * FREED_PART;
@@ -183,6 +198,13 @@ export class FrameRoom {
       );
     }
   }
+}
+
+/** A slow client may get no turn while it reads what it has. Less than a frame may be the pings beside a paused watch. */
+function isStalled(account: Account): boolean {
+  const unsentBytes = unsentBytesOf(account);
+  const leftBytes = account.dueBytes - unsentBytes;
+  return !account.hasMoved && unsentBytes >= SHORT_FRAME_BYTES && leftBytes < SHORT_FRAME_BYTES;
 }
 
 /** Other answers of the connection may have left in part. They have limits of their own. */
