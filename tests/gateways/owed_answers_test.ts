@@ -4,15 +4,16 @@
  * @module
  */
 import { assert, assertEquals, assertInstanceOf, assertMatch } from "@std/assert";
-import type { ClientLine } from "../../src/gateways/http/mod.ts";
+import { type ClientLine, Refusal } from "../../src/gateways/http/mod.ts";
 import { OwedAnswer, OwedAnswers } from "../../src/gateways/kv_connect/owed_answers.ts";
-import { Refusal } from "../../src/gateways/http/mod.ts";
+import { Writers } from "../../src/gateways/kv_connect/writers.ts";
 import { ManualClock } from "./door.ts";
 
 const ROOM_BYTES = 1_000_000;
 /** What one connection may hold. */
 const SHARE_BYTES = ROOM_BYTES / 4;
 const SHORT_BYTES = 100;
+const LIMITS = { frameTimeoutMs: 5_000, idleTimeoutMs: 12_000 };
 
 class Line implements ClientLine {
   closedBecause: string | undefined;
@@ -31,10 +32,8 @@ interface Asked {
 
 class Room {
   readonly clock = new ManualClock();
-  readonly answers = new OwedAnswers(this.clock, ROOM_BYTES, {
-    frameTimeoutMs: 5_000,
-    idleTimeoutMs: 12_000,
-  });
+  readonly writers = new Writers(this.clock, LIMITS.idleTimeoutMs);
+  readonly answers = new OwedAnswers(this.clock, ROOM_BYTES, LIMITS, this.writers);
 
   /** @param make gets the number of the making, from 1. A number stands for an answer of that length */
   async ask(make: number | ((count: number) => Promise<number>), line = new Line()): Promise<Asked> {
@@ -55,7 +54,7 @@ class Room {
   }
 
   write(line: Line, done = Promise.resolve()): Promise<void> {
-    return this.answers.whileWriting(line, () => done);
+    return this.writers.whileWriting(line, () => done);
   }
 
   async passSeconds(seconds: number): Promise<void> {
@@ -155,7 +154,7 @@ Deno.test("who takes nothing is closed only while others wait, and later if he h
   await passReading(1);
   assertMatch(deaf.line.closedBecause ?? "", /for 5 s while others waited \(limits.frame_timeout_ms\)/);
   assertEquals(waiting.map(({ madeCount }) => madeCount), [2, 1]);
-  await passReading(7);
+  await passReading(6);
   assertEquals(writer.line.closedBecause, undefined);
   await passReading(1);
   assertMatch(writer.line.closedBecause ?? "", /for 12 s while others waited \(limits.idle_timeout_ms\)/);
@@ -173,20 +172,6 @@ Deno.test("a connection is not closed while it writes, for its client would writ
     await room.passSeconds(1);
   }
   assertEquals([busy.line.closedBecause, waiting.line.closedBecause], [undefined, undefined]);
-});
-
-Deno.test("a connection may be closed for other reasons when its last write is long ago", async () => {
-  const [room, line, done] = [new Room(), new Line(), Promise.withResolvers<void>()];
-  assertEquals(room.answers.mayClose(line), true);
-  const write = room.write(line, done.promise);
-  await room.passSeconds(13);
-  assertEquals(room.answers.mayClose(line), false);
-  done.resolve();
-  await write;
-  await room.passSeconds(12);
-  assertEquals(room.answers.mayClose(line), false);
-  await room.passSeconds(1);
-  assertEquals(room.answers.mayClose(line), true);
 });
 
 Deno.test("only those are closed who are in the way, the longest first", async () => {

@@ -28,6 +28,7 @@ import { answerRead } from "./reads.ts";
 import { badRequest, refusalOf } from "./refusals.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
 import { type Visitor, Visitors, type VisitorsOptions } from "./visitors.ts";
+import { Writers } from "./writers.ts";
 import { answerWrite } from "./writes.ts";
 
 const DATA_VERSIONS = ["2", "3"];
@@ -64,6 +65,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #options: KvConnectOptions;
   readonly #visitors: Visitors;
   readonly #bodies: BodyReader;
+  readonly #writers: Writers;
   readonly #answers: OwedAnswers;
   readonly #reads: Places;
   readonly #watches: Places;
@@ -76,19 +78,21 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     const { clock, shares, limits } = options;
     this.#options = options;
     this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
-    this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits);
+    this.#writers = new Writers(clock, limits.idleTimeoutMs);
+    this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits, this.#writers);
     this.#reads = new Places(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, 1);
     this.#watches = new Places(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, OWN_WATCHES);
     this.#frames = new FrameRoom({
       limitBytes: shares.httpAnswerBytes,
       clock,
       frameTimeoutMs: limits.frameTimeoutMs,
-      mayClose: (line) => this.#answers.mayClose(line),
+      mayClose: (line) => this.#writers.mayClose(line),
     });
     this.#visitors = new Visitors(options, {
       answers: this.#answers,
       frames: this.#frames,
       places: this.#watches,
+      writers: this.#writers,
     });
   }
 
@@ -191,7 +195,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
       case "snapshot_read":
         return await this.#answerToRead(exchange, () => answerRead(store, identity, space, body));
       case "atomic_write": {
-        const answer = await this.#answers.whileWriting(
+        const answer = await this.#writers.whileWriting(
           line,
           () => answerWrite(store, space, body, countMore),
         );

@@ -9,8 +9,7 @@
  * and there is only one of these at a time: a read can bring 67 MB, and must not be impossible or stop all others.
  *
  * Only closing a connection makes Deno let go of an answer. That is done if the answer stalls and is in the way of
- * others. But a client sends again a write whose answer was lost. So a connection that writes is not closed, and one
- * that has written gets a long time to take those answers.
+ * others. A connection that has written gets more time (`writers.ts`).
  *
  * @module
  */
@@ -18,6 +17,7 @@ import type { Limits } from "../../config/mod.ts";
 import { type ClientLine, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { PATIENCE_MS } from "./store.ts";
+import type { Writers } from "./writers.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -76,31 +76,28 @@ interface Waiting {
   readonly reject: (refusal: Refusal) => void;
 }
 
-/** What is known of one connection. */
-interface Account {
-  bytes: number;
-  writesUnderWay: number;
-  /** When the last write has ended; undefined if there was none. */
-  wroteMs: number | undefined;
-  /** Whether a write has ended since the last sweep. */
-  isFresh: boolean;
-}
-
 export class OwedAnswers {
   readonly #clock: Clock;
   readonly #roomBytes: number;
   readonly #lineBytes: number;
   readonly #limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">;
+  readonly #writers: Writers;
   readonly #owed = new Set<OwedAnswer>();
   readonly #waiting = new Set<Waiting>();
-  readonly #accounts = new WeakMap<ClientLine, Account>();
+  readonly #bytesByLine = new WeakMap<ClientLine, number>();
   #bytes = 0;
   /** How many answers are longer than the share of a connection. */
   #oversizedCount = 0;
   #cancelSweep: (() => void) | undefined;
 
-  constructor(clock: Clock, roomBytes: number, limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">) {
+  constructor(
+    clock: Clock,
+    roomBytes: number,
+    limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs">,
+    writers: Writers,
+  ) {
     this.#clock = clock;
+    this.#writers = writers;
     this.#roomBytes = roomBytes;
     this.#lineBytes = Math.floor(roomBytes * LINE_PART);
     this.#limits = limits;
@@ -109,19 +106,6 @@ export class OwedAnswers {
   /** What counts now. */
   get bytes(): number {
     return this.#bytes;
-  }
-
-  /** Keeps a connection open while one of its writes is under way. */
-  async whileWriting<Result>(line: ClientLine, write: () => Promise<Result>): Promise<Result> {
-    const account = this.#accountOf(line);
-    account.writesUnderWay++;
-    try {
-      return await write();
-    } finally {
-      account.writesUnderWay--;
-      account.wroteMs = this.#clock.nowMs();
-      account.isFresh = true;
-    }
   }
 
   /**
@@ -135,29 +119,6 @@ export class OwedAnswers {
       if (this.#hasRoom(line, bytes.length)) return this.#add(line, bytes.length, bytes);
       return this.#makeAgain(line, bytes.length, shortBytes, make);
     });
-  }
-
-  /** Whether a connection has not written for `idle_timeout_ms`, so that its client has had time for those answers. */
-  mayClose(line: ClientLine): boolean {
-    const { writesUnderWay, wroteMs = -Infinity } = this.#accountOf(line);
-    return writesUnderWay === 0 && this.#clock.nowMs() - wroteMs > this.#limits.idleTimeoutMs;
-  }
-
-  /**
-   * Closes a connection when it has not written for `idle_timeout_ms`. The returned function prevents that.
-   *
-   * @param why gets that time in seconds
-   */
-  closeLater(line: ClientLine, why: (limitS: number) => string): () => void {
-    const { idleTimeoutMs } = this.#limits;
-    const wait = (): () => void =>
-      this.#clock.after(idleTimeoutMs, () => {
-        if (this.mayClose(line)) {
-          line.closeAsStalled(`${why(idleTimeoutMs / 1_000)} (limits.idle_timeout_ms)`);
-        } else cancel = wait();
-      });
-    let cancel = wait();
-    return () => cancel();
   }
 
   /** Refuses those that wait. */
@@ -197,16 +158,11 @@ export class OwedAnswers {
 
   /** Nor does this: the frame of a watch that a program has paused must not keep out a long list. */
   #isWithinShare(line: ClientLine): boolean {
-    return this.#accountOf(line).bytes < this.#lineBytes;
+    return this.#bytesOf(line) < this.#lineBytes;
   }
 
-  #accountOf(line: ClientLine): Account {
-    let account = this.#accounts.get(line);
-    if (account === undefined) {
-      account = { bytes: 0, writesUnderWay: 0, wroteMs: undefined, isFresh: false };
-      this.#accounts.set(line, account);
-    }
-    return account;
+  #bytesOf(line: ClientLine): number {
+    return this.#bytesByLine.get(line) ?? 0;
   }
 
   #add(line: ClientLine, byteCount: number, bytes?: Bytes): OwedAnswer {
@@ -223,7 +179,7 @@ export class OwedAnswers {
   #count({ line, byteCount }: OwedAnswer, sign: 1 | -1): void {
     const bytes = sign * Math.min(byteCount, this.#lineBytes);
     this.#bytes += bytes;
-    this.#accountOf(line).bytes += bytes;
+    this.#bytesByLine.set(line, this.#bytesOf(line) + bytes);
     if (byteCount > this.#lineBytes) this.#oversizedCount += sign;
   }
 
@@ -240,13 +196,11 @@ export class OwedAnswers {
     const all = [...this.#owed].sort((one, other) => other.byteCount - one.byteCount);
     let isInTheWay = this.#hindrances();
     for (const owed of all) {
-      const { writesUnderWay, isFresh } = this.#accountOf(owed.line);
-      const isStalled = this.#owed.has(owed) && owed.isMade && writesUnderWay === 0 && !isFresh;
+      const isStalled = this.#owed.has(owed) && owed.isMade;
       owed.stalledMs = isStalled && isInTheWay(owed) ? owed.stalledMs + SWEEP_MS : 0;
       // The longest go first, and that may be enough.
       if (this.#maybeClose(owed)) isInTheWay = this.#hindrances();
     }
-    for (const { line } of all) this.#accountOf(line).isFresh = false;
     for (const waiting of this.#waiting) {
       waiting.waitedMs += SWEEP_MS;
       if (waiting.waitedMs < PATIENCE_MS) continue;
@@ -268,11 +222,11 @@ export class OwedAnswers {
 
   /** Returns whether it has closed the connection. */
   #maybeClose({ line, stalledMs }: OwedAnswer): boolean {
-    const [limitMs, setting] = this.#accountOf(line).wroteMs !== undefined
+    const [limitMs, setting] = this.#writers.has(line)
       ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
       : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
     // The first sweep may have come right after a piece was taken.
-    if (stalledMs <= limitMs) return false;
+    if (stalledMs <= limitMs || !this.#writers.mayClose(line)) return false;
     line.closeAsStalled(
       `took nothing of an answer for ${limitMs / 1_000} s while others waited (limits.${setting})`,
     );

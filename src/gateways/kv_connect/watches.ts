@@ -18,6 +18,7 @@ import type { Places } from "./places.ts";
 import { badRequest } from "./refusals.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
+import type { Writers } from "./writers.ts";
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
@@ -38,6 +39,7 @@ export interface WatchLimits {
   readonly frames: FrameRoom;
   /** Each watch has one. */
   readonly places: Places;
+  readonly writers: Writers;
 }
 
 /** The answer of a watch, from its beginning until it has left. */
@@ -143,7 +145,7 @@ export class Watches {
   dismiss(): void {
     this.close();
     for (const unsent of this.#unsent) {
-      unsent.cancelClosing = this.#limits.answers.closeLater(
+      unsent.cancelClosing = this.#limits.writers.closeLater(
         unsent.line,
         (limitS) => `has not taken the end of a watch ${limitS} s after its token was taken back`,
       );
