@@ -1,9 +1,13 @@
 /** When a connection that has written may be closed. */
 import { assertEquals } from "@std/assert";
+import { concat } from "@std/bytes";
+import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
 import { Writers } from "../../src/gateways/kv_connect/writers.ts";
-import { ManualClock } from "./door.ts";
+import { HOST, testOnLoopback } from "../node/loopback.ts";
+import { bytesOf, DATABASE_ID, Door, ManualClock } from "./door.ts";
 
 const IDLE_MS = 12_000;
+const SET_A = bytesOf("1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801");
 
 function setUp() {
   const clock = new ManualClock();
@@ -36,4 +40,22 @@ Deno.test("a write puts off the closing of its connection", async () => {
   assertEquals(reasons, []);
   clock.pass(IDLE_MS);
   assertEquals([reasons, clock.timerCount], [["silent for 12 s (limits.idle_timeout_ms)"], 0]);
+});
+
+testOnLoopback("a write is not done if its connection was closed while Deno had its body", async () => {
+  const { gateway } = new Door();
+  const answered = Promise.withResolvers<Response>();
+  const answer = (request: Request, exchange: Exchange) => {
+    answered.resolve(gateway.answer(request, exchange));
+    exchange.line.closeAsStalled("by this test");
+    return answered.promise;
+  };
+  const listener = new HttpListener({ answer, close: () => gateway.close() }, { hostname: HOST, port: 0 });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => listener.close(() => {}));
+  const client = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+  const head = "POST /kv/atomic_write HTTP/1.1\r\nHost: localhost\r\nauthorization: Bearer x\r\n" +
+    `x-denokv-version: 3\r\nx-denokv-database-id: ${DATABASE_ID}\r\ncontent-length: ${SET_A.length}\r\n\r\n`;
+  await client.write(concat([new TextEncoder().encode(head), SET_A]));
+  assertEquals((await answered.promise).headers.get("drafty-error-code"), "notDone");
 });

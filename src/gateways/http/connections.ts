@@ -191,6 +191,9 @@ export class HttpConnections {
     const bodyCame = () => backlog.noteBody();
     const line: ClientLine = {
       closeAsStalled: (why) => this.#table.closeAs("stalled", connection, why),
+      get isClosed() {
+        return connection.isClosed;
+      },
       get outflow() {
         return backlog.streams.isHttp2 ? backlog.streams : undefined;
       },

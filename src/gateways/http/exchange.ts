@@ -16,6 +16,8 @@ export interface Outflow {
 export interface ClientLine {
   /** Closes it because its client takes no answers, and logs why. */
   closeAsStalled(why: string): void;
+  /** Whether no answer can arrive any more. */
+  readonly isClosed?: boolean;
   /** Undefined with HTTP/1.1. */
   readonly outflow?: Outflow | undefined;
 }

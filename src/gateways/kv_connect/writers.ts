@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ClientLine } from "../http/mod.ts";
+import { type ClientLine, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
 
 interface Writer {
@@ -25,8 +25,13 @@ export class Writers {
     this.#idleTimeoutMs = idleTimeoutMs;
   }
 
-  /** Keeps a connection open while one of its writes is under way. */
+  /**
+   * Keeps a connection open while one of its writes is under way.
+   *
+   * @throws {Refusal} if it was closed while the body came. Its client will send that write again.
+   */
   async whileWriting<Result>(line: ClientLine, write: () => Promise<Result>): Promise<Result> {
+    if (line.isClosed) throw new Refusal("notDone", "the connection is closed; nothing was done");
     let writer = this.#known.get(line);
     if (writer === undefined) this.#known.set(line, writer = { underWayCount: 0, wroteMs: -Infinity });
     writer.underWayCount++;
