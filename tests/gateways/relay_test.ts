@@ -238,7 +238,7 @@ testOnLoopback("each pair gets its own two ends, and another program that connec
 });
 
 testOnLoopback(
-  "strangers with TLS who take nothing count after they were closed, until they go",
+  "strangers with TLS who take nothing keep no client out after they were closed",
   async () => {
     let chunkCount = 0;
     const pull = (
@@ -247,20 +247,17 @@ testOnLoopback(
     const answer: Answer = ({ method }) =>
       new Response(method === "GET" ? new ReadableStream({ pull }) : "hello");
     await using port = await portOf(answer, { hasTls: true, httpConnections: 1 });
-    {
-      using strangers = new DisposableStack();
-      // Each takes the place of the one before, whose descriptor Deno keeps.
-      for (let i = 0; !port.said.some((what) => what.includes("accepts nobody while 4 connections")); i++) {
-        assert(i < 16, "the port accepts more and more of them");
-        const options = { hostname: "localhost", caCerts: [HOME.cert] };
-        const stranger = strangers.use(await Deno.startTls(await port.connect(), options));
-        let seenCount = chunkCount;
-        await send(stranger, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
-        await until(() => chunkCount > seenCount, "its answer begins");
-        while (seenCount < chunkCount) {
-          seenCount = chunkCount;
-          await pause(100);
-        }
+    using strangers = new DisposableStack();
+    // Each takes the place of the one before, whose goodbye cannot leave. The port keeps four of those.
+    for (let i = 0; i < 6; i++) {
+      const options = { hostname: "localhost", caCerts: [HOME.cert] };
+      const stranger = strangers.use(await Deno.startTls(await port.connect(), options));
+      let seenCount = chunkCount;
+      await send(stranger, bytesOf("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+      await until(() => chunkCount > seenCount, "its answer begins");
+      while (seenCount < chunkCount) {
+        seenCount = chunkCount;
+        await pause(100);
       }
     }
     using client = clientOf(false);
@@ -268,17 +265,15 @@ testOnLoopback(
   },
 );
 
-Deno.test("a socket that ends makes no room while those that cannot end are too many", async () => {
-  const handshakes = new Handshakes(1, () => {});
-  const ends = Array.from({ length: 5 }, () => Promise.withResolvers<void>());
-  for (const { promise } of ends) handshakes.end({ closeWrite: () => promise, close() {} });
-  let hasRoom = false;
-  const room = handshakes.whenRoom().then(() => hasRoom = true);
-  ends[0]?.resolve();
-  await pause(0);
-  assert(!hasRoom);
-  ends[1]?.reject(new Error("reset"));
-  await room;
+Deno.test("of too many goodbyes that cannot leave, the oldest is closed", () => {
+  const handshakes = new Handshakes({ ...DEFAULT_LIMITS, httpConnections: 1 });
+  const closed: number[] = [];
+  for (let i = 0; i < 6; i++) {
+    handshakes.end({ closeWrite: () => new Promise(() => {}), close: () => void closed.push(i) });
+  }
+  assertEquals(closed, [0, 1]);
+  handshakes.close();
+  assertEquals(closed, [0, 1, 2, 3, 4, 5]);
 });
 
 testOnLoopback(

@@ -97,27 +97,22 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "handshakes that never end take only so many descriptors, and then the port serves again",
+  "handshakes that never end take only so many descriptors at a small port, and keep no client out",
   async () => {
-    const said: string[] = [];
     const listener = new HttpListener(HELLO, {
       hostname: HOST,
       port: 0,
-      limits: { ...DEFAULT_LIMITS, httpConnections: 2 },
+      limits: { ...DEFAULT_LIMITS, httpConnections: 2, frameTimeoutMs: 600_000 },
       certificate: await certified({ cluster: CLUSTER, node: 1 }),
-      onTrouble: (_kind, what) => said.push(what),
     });
     await using stack = new AsyncDisposableStack();
     stack.defer(() => listener.close(() => {}));
-    {
-      using silent = new DisposableStack();
-      for (let i = 0; i < 20; i++) silent.use(await Deno.connect({ hostname: HOST, port: listener.port }));
-      await until(() => listener.counts.accepted >= 8, "the port has accepted some");
-      await pause(100);
-      assertEquals(listener.counts.accepted, 8);
-      assert(said.some((what) => what.includes("accepts nobody while 8 connections")), said.join("\n"));
+    let closedCount = 0;
+    for (let i = 0; i < 20; i++) {
+      const silent = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+      void next(silent).then(() => closedCount++);
     }
-    await until(() => listener.counts.accepted === 20 && listener.counts.open === 0, "all have gone");
+    await until(() => closedCount >= 12, "all but four for each connection are closed");
     using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
     assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
   },

@@ -72,11 +72,7 @@ export class HttpConnections {
       throw error;
     }
     this.#backlogs = new HttpBacklogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
-    this.#handshakes = new Handshakes(
-      limits.httpConnections,
-      (what) => onTrouble("handshakes", `http port: ${what}`),
-      limits,
-    );
+    this.#handshakes = new Handshakes(limits);
     this.#table = new ConnectionTable({
       ...numbersFrom(limits, "http_connections"),
       maxIncompleteBytes: Infinity, // bodies have a limit of their own
@@ -92,7 +88,7 @@ export class HttpConnections {
 
   #acceptAll(): Promise<void> {
     return acceptAll(
-      { accept: () => this.#handshakes.whenRoom().then(() => this.#listener.accept()) },
+      this.#listener,
       (connection) => this.#handleConnection(this.#tls?.accept(connection) ?? connection),
       (failure) => this.#acceptFailed(failure),
     );

@@ -9,46 +9,23 @@
  *
  * @module
  */
-import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
+import type { Limits } from "../../config/mod.ts";
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
 
-/**
- * How many handshakes there may be for each connection that the port may have. Beyond that the port accepts nobody until
- * one ends. Only a port with very few connections gets there before `new_connections`.
- */
+/** How many handshakes there may be for each connection that the port may have: each takes descriptors. */
 const PER_CONNECTION = 4;
 
 type Socket = Pick<Deno.Conn, "closeWrite" | "close">;
 
-type HandshakeLimits = Pick<Limits, "newConnections" | "frameTimeoutMs">;
-
 export class Handshakes {
   readonly #maxCount: number;
-  readonly #tell: (what: string) => void;
-  readonly #limits: HandshakeLimits;
+  readonly #limitMs: number;
   /** Each with the timer that closes it, the oldest first. */
   readonly #open = new Map<Socket, ReturnType<typeof setTimeout>>();
-  #room: PromiseWithResolvers<void> | undefined;
 
-  constructor(
-    maxConnections: number,
-    tell: (what: string) => void,
-    limits: HandshakeLimits = DEFAULT_LIMITS,
-  ) {
-    this.#limits = limits;
-    this.#maxCount = PER_CONNECTION * maxConnections;
-    this.#tell = tell;
-  }
-
-  /** Resolves when another connection may be accepted. */
-  async whenRoom(): Promise<void> {
-    if (this.#open.size < this.#maxCount) return;
-    this.#tell(
-      `accepts nobody while ${this.#maxCount} connections do not end their TLS handshake or take their last bytes ` +
-        `(${PER_CONNECTION} times limits.http_connections); keep out their addresses with a firewall`,
-    );
-    // Goodbyes come without asking for room, so one that ends may not be enough.
-    while (this.#open.size >= this.#maxCount) await (this.#room ??= Promise.withResolvers()).promise;
+  constructor(limits: Pick<Limits, "httpConnections" | "newConnections" | "frameTimeoutMs">) {
+    this.#maxCount = Math.min(limits.newConnections, PER_CONNECTION * limits.httpConnections);
+    this.#limitMs = limits.frameTimeoutMs;
   }
 
   begin(socket: Socket & { handshake(): Promise<unknown> }, ended: (isSound: boolean) => void): void {
@@ -71,10 +48,9 @@ export class Handshakes {
   }
 
   #add(socket: Socket): void {
-    const { newConnections, frameTimeoutMs } = this.#limits;
-    this.#open.set(socket, setTimeout(() => this.#drop(socket), frameTimeoutMs));
+    this.#open.set(socket, setTimeout(() => this.#drop(socket), this.#limitMs));
     const [oldest = socket] = this.#open.keys();
-    if (this.#open.size > newConnections) this.#drop(oldest);
+    if (this.#open.size > this.#maxCount) this.#drop(oldest);
   }
 
   #drop(socket: Socket): void {
@@ -83,8 +59,6 @@ export class Handshakes {
   }
 
   #forget(socket: Socket): boolean {
-    this.#room?.resolve();
-    this.#room = undefined;
     clearTimeout(this.#open.get(socket));
     return this.#open.delete(socket);
   }
