@@ -82,6 +82,7 @@ const NOT_ONE_SHOT = [
   "tls_rolling_test.ts",
   "tour_test.ts",
   "typed_tls_test.ts",
+  "uncaught_errors_test.ts",
   "watches_test.ts",
   "wrong_clocks_test.ts",
 ];

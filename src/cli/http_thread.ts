@@ -52,7 +52,10 @@ async function loadThread(): Promise<Worker | string> {
     };
   });
   // From now on an error there ends the process, as it does here. A node without its port must not go on unnoticed.
-  thread.onerror = null;
+  thread.onerror = (event) => {
+    event.preventDefault();
+    reportError(new Error(`in the thread of the HTTP port: ${event.message}`));
+  };
   return outcome;
 }
 

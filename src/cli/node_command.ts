@@ -22,6 +22,7 @@ import { giveUpPermissions } from "./node_permissions.ts";
 import { nodeLogOf, Verbosity } from "./node_log.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 import { isInForeground } from "./terminal.ts";
+import { endOnUncaughtErrors } from "./uncaught_errors.ts";
 import { memberAddress, nodeNumber, serverAddress } from "./values.ts";
 
 /** How long the process waits for the last lines of the log to be read. */
@@ -34,6 +35,7 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
   const credentials = credentialsOf(given);
   const { node, config, dataDirectory } = options;
   const lines = nodeLogOf(given);
+  using _errors = endOnUncaughtErrors(node, lines.format);
   const beside = new LogBesideConsole(lines);
   const log = beside.say;
   log(

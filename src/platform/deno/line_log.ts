@@ -20,6 +20,7 @@ export interface LogWriter {
 export interface LineLog extends Log {
   /** Lines that matter less are left out. */
   level: LogLevel;
+  readonly format: LogFormat;
   /** Resolves when all lines are written, or after `limitMs`: a program that ends must not wait for a reader either. */
   written(limitMs: number): Promise<void>;
 }
@@ -61,6 +62,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   };
   const log: LineLog = Object.assign(write, {
     level: "info" as LogLevel,
+    format,
     written: (limitMs: number) => within(limitMs, writing),
   });
   return log;

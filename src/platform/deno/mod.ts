@@ -14,7 +14,7 @@ export {
   writeBeside,
 } from "./recovering.ts";
 export { type LineLog, lineLog } from "./line_log.ts";
-export type { LogFormat } from "./log_formats.ts";
+export { type LogFormat, logLine } from "./log_formats.ts";
 export { followFiles, readPrivateText, replacePrivateText, targetOf } from "./private_files.ts";
 export { followedAccess } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion } from "./deno_version.ts";

@@ -1,0 +1,30 @@
+/**
+ * drafty with three bugs, each of which a signal sets off.
+ *
+ * @module
+ */
+import { processIo } from "../../src/cli/io.ts";
+import { main } from "../../src/cli/main.ts";
+
+let thread: Worker | undefined;
+
+export const BUGS = {
+  SIGVTALRM: () =>
+    setTimeout(() => {
+      throw new Error("thrown in a timer");
+    }),
+  SIGURG: () => void Promise.reject(new Error("rejected")),
+  // That thread expects an array.
+  SIGALRM: () => thread?.postMessage(null),
+} satisfies Partial<Record<Deno.Signal, () => unknown>>;
+
+if (import.meta.main) {
+  globalThis.Worker = class extends Worker {
+    constructor(...args: ConstructorParameters<typeof Worker>) {
+      super(...args);
+      thread = this;
+    }
+  };
+  for (const [signal, bug] of Object.entries(BUGS)) Deno.addSignalListener(signal as Deno.Signal, bug);
+  Deno.exit(await main(Deno.args, processIo()));
+}
