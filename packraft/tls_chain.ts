@@ -10,5 +10,6 @@
 /** From now on a socket of `node:tls` shows only the other side's own certificate. The handshake checks what it did. */
 export function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
   const show = socket.getPeerCertificate.bind(socket);
-  socket.getPeerCertificate = () => show(false);
+  // Not `show(false)`: Bun 1.2 then shows no certificate that can be checked.
+  socket.getPeerCertificate = () => show();
 }
