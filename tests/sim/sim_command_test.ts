@@ -79,6 +79,7 @@ const DEEDS: Readonly<Record<string, string>> = {
   "ttl-cut-short": 'set "x" = "1" with a TTL of 4 s',
   "renewal-forgotten": "renew lease 3",
   "watch-skips": 'but the next change is entry 4 (set "x" = "b")',
+  "sync-lies": "node 1 starts with no entries",
   "time-by-one-clock": "has its clock set",
   "believes-any-number": "a damaged heartbeat, with term 9007199254740991",
   "batch-parted-on-its-way": "node 1 to node 2: append entries 3 to 4",

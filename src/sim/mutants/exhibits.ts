@@ -53,7 +53,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "odd-command-crashes": { scenario: "odd-commands", breaks: "no-crash" },
   "restart-commits-all": { scenario: "restart-with-a-tail", breaks: "committed-on-quorum" },
   "read-back-unchecked": { scenario: "catch-up-from-disk", breaks: "log-matching" },
-  "sync-lies": { scenario: "ack-before-fsync", breaks: "log-matching" },
+  "sync-lies": { scenario: "ack-before-fsync", breaks: "expectation" },
   "tail-cut-too-far": { scenario: "torn-tail", breaks: "recovery-is-exact" },
   "vote-lost-at-restart": { scenario: "vote-amnesia", breaks: "recovery-is-exact" },
   "term-lost-at-restart": { scenario: "vote-amnesia", breaks: "recovery-is-exact" },
