@@ -55,10 +55,12 @@ export class HttpBacklog {
     return this.streams.isHttp2 ? Infinity : this.#roomBytes > 0 ? this.#roomBytes : this.#whenRoom();
   }
 
-  noteRead(bytes: Uint8Array): void {
+  /** Returns the offsets at which the server has to read before it gets more. */
+  noteRead(bytes: Uint8Array): readonly number[] | undefined {
     this.#roomBytes -= bytes.length;
-    this.streams.came(bytes);
+    const stops = this.streams.came(bytes);
     this.#changed();
+    return stops;
   }
 
   noteWriting(): void {

@@ -17,6 +17,7 @@ import { type SecureSocket, type ServerCertificate, TlsAcceptor } from "../../pl
 import { HttpBacklogs } from "./backlogs.ts";
 import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "./deno_server.ts";
+import { Echo } from "./echo.ts";
 import type { ClientLine, Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { Refusal } from "./refusal.ts";
@@ -51,6 +52,7 @@ export class HttpConnections {
   readonly #options: HttpConnectionsOptions;
   readonly #serve = connectionServer();
   readonly #pairs: SocketPairs;
+  readonly #echo: Echo;
   readonly #listener: Deno.TcpListener;
   #tls: TlsAcceptor | undefined;
   readonly #table: ConnectionTable<HttpConnection>;
@@ -71,6 +73,7 @@ export class HttpConnections {
       closeQuietly(this.#listener);
       throw error;
     }
+    this.#echo = new Echo(this.#pairs);
     this.#backlogs = new HttpBacklogs(options.backlogBytes, (...closing) => this.#table.closeAs(...closing));
     this.#handshakes = new Handshakes(limits);
     this.#table = new ConnectionTable({
@@ -138,6 +141,7 @@ export class HttpConnections {
   close(): void {
     closeQuietly(this.#listener);
     this.#pairs.close();
+    this.#echo.close();
     this.#table.closeAll();
     this.#handshakes.close(); // last, for it also ends the goodbyes of those connections
   }
@@ -165,8 +169,11 @@ export class HttpConnections {
       room: () => connection.room(),
       came: (bytes) => {
         this.#strangers.noteBytes(connection, bytes.length);
-        backlog.noteRead(bytes);
+        const stops = backlog.noteRead(bytes);
+        // A stranger has no write under way, so Deno may end his connection.
+        return connection.isKnown ? stops : undefined;
       },
+      whenServerHasRead: () => this.#echo.heard(),
       writes: () => backlog.noteWriting(),
       left: (bytes) => backlog.noteWritten(bytes),
       serve: (far) => this.#serveOn(connection, far),

@@ -13,7 +13,14 @@ const [END_STREAM, PADDED] = [1, 8];
 /** What Deno takes for a frame beside its data. No client cuts a body into frames that are shorter than this. */
 const FRAME_BYTES = 256;
 
-type OnFrame = (type: number, flags: number, stream: number, length: number) => void;
+/**
+ * Deno's server ends a connection if it finds, in one go, more than 20 requests that were taken back already. The answers
+ * to its writes would be lost, and its client would send them again. So the server has to read after this many.
+ */
+const RESETS_AT_ONCE = 8;
+
+/** `after` is where the head ends in the bytes that are being read. */
+type OnFrame = (type: number, flags: number, stream: number, length: number, after: number) => void;
 
 /** Finds the heads of the frames in one direction. */
 class FrameHeads {
@@ -26,16 +33,16 @@ class FrameHeads {
     this.#onFrame = onFrame;
   }
 
-  read(bytes: Uint8Array): void {
+  read(bytes: Uint8Array, from = 0): void {
     const head = this.#head;
-    let at = this.#skippedBytes;
+    let at = from + this.#skippedBytes;
     while (at < bytes.length) {
       head.setUint8(this.#headBytes++, bytes[at++] ?? 0);
       if (this.#headBytes < HEAD_BYTES) continue;
       this.#headBytes = 0;
       const length = head.getUint32(0) >>> 8;
+      this.#onFrame(head.getUint8(3), head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length, at);
       at += length;
-      this.#onFrame(head.getUint8(3), head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length);
     }
     this.#skippedBytes = at - bytes.length;
   }
@@ -48,11 +55,13 @@ export class Http2Streams implements Outflow {
   onTaken: (() => void) | undefined;
   readonly #open = new Map<number, { isAnswered: boolean; surplusBytes: number; takenBytes: number }>();
   readonly #in = new FrameHeads((...frame) => this.#fromClient(...frame));
-  readonly #out = new FrameHeads((...frame) => this.#fromServer(...frame));
+  readonly #out = new FrameHeads((type, flags, id, length) => this.#fromServer(type, flags, id, length));
   /** How much of the preface has come; -1 if something else has. */
   #prefaceBytes = 0;
   #lastStream = 0;
   #surplusBytes = 0;
+  #resetCount = 0;
+  #stops: number[] | undefined;
 
   get isHttp2(): boolean {
     return this.#prefaceBytes === PREFACE.length;
@@ -69,12 +78,15 @@ export class Http2Streams implements Outflow {
     return this.#surplusBytes + this.#open.size * FRAME_BYTES;
   }
 
-  came(bytes: Uint8Array): void {
+  /** Returns the offsets in these bytes at which the server has to read, if there are any. */
+  came(bytes: Uint8Array): readonly number[] | undefined {
     let at = 0;
     while (at < bytes.length && this.#prefaceBytes >= 0 && !this.isHttp2) {
       this.#prefaceBytes = bytes[at++] === PREFACE[this.#prefaceBytes] ? this.#prefaceBytes + 1 : -1;
     }
-    if (this.isHttp2) this.#in.read(bytes.subarray(at));
+    this.#stops = undefined;
+    if (this.isHttp2) this.#in.read(bytes, at);
+    return this.#stops;
   }
 
   left(bytes: Uint8Array): void {
@@ -83,8 +95,12 @@ export class Http2Streams implements Outflow {
     this.onTaken?.();
   }
 
-  #fromClient(type: number, flags: number, id: number, length: number): void {
-    if (type === RST_STREAM) return this.#end(id);
+  #fromClient(type: number, flags: number, id: number, length: number, after: number): void {
+    if (type === RST_STREAM) {
+      const isEarly = this.#open.get(id)?.isAnswered === false;
+      if (isEarly && ++this.#resetCount % RESETS_AT_ONCE === 0) (this.#stops ??= []).push(after);
+      return this.#end(id);
+    }
     if (type === HEADERS && id > this.#lastStream) {
       this.#open.set(this.#lastStream = id, { isAnswered: false, surplusBytes: 0, takenBytes: 0 });
     }

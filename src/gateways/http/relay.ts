@@ -24,8 +24,12 @@ export type ClientSocket = Pick<Deno.Conn, "remoteAddr" | "read" | "write" | "cl
 export interface Gate {
   /** How many bytes may be read next, at least one. A promise holds the client back. */
   room(): number | Promise<number>;
-  /** These were read, and go to the server unless this call closes the relay. */
-  came(bytes: Uint8Array): void;
+  /**
+   * These were read, and go to the server unless this call closes the relay. At each offset that is returned, the relay
+   * waits for the server.
+   */
+  came(bytes: Uint8Array): readonly number[] | void;
+  whenServerHasRead?(): Promise<unknown>;
   /** A write to the client begins, and has ended. */
   writes?(): void;
   left?(bytes: Uint8Array): void;
@@ -48,6 +52,8 @@ export class Relay {
   #near: NearEnd | undefined;
   /** Undefined until the relay has begun. */
   #user: RelayUser | undefined;
+  /** What the gate has returned for the last read. */
+  #stops: readonly number[] | void = undefined;
   #isClosed = false;
 
   constructor(socket: ClientSocket) {
@@ -107,7 +113,13 @@ export class Relay {
   async #carryIn(buffer: Uint8Array, count: number | null, near: Deno.Conn, gate: Gate): Promise<void> {
     while (count !== null) {
       try {
-        await writeAll(near, buffer.subarray(0, count));
+        let from = 0;
+        for (const stop of this.#stops ?? []) {
+          await writeAll(near, buffer.subarray(from, stop));
+          await gate.whenServerHasRead?.();
+          from = stop;
+        }
+        if (from < count) await writeAll(near, buffer.subarray(from, count));
       } catch {
         return;
       }
@@ -132,7 +144,7 @@ export class Relay {
   /** Reads what the gate lets in. Resolves to the number of bytes; to null at their end. */
   async #read(buffer: Uint8Array, gate: Gate): Promise<number | null> {
     const count = await this.#socket.read(buffer.subarray(0, await gate.room())).catch(asEnd);
-    if (count !== null) gate.came(buffer.subarray(0, count));
+    if (count !== null) this.#stops = gate.came(buffer.subarray(0, count));
     return count;
   }
 }
