@@ -221,6 +221,7 @@ function whenReady<Result>(run: () => Result): Result {
   }
 }
 
-function pauseSync(): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
+/** Holds this thread still: no timer rings, and no socket is read. */
+export function pauseSync(ms = PAUSE_MS): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -35,7 +35,7 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
   const credentials = credentialsOf(given);
   const { node, config, dataDirectory } = options;
   const lines = nodeLogOf(given);
-  using _errors = endOnUncaughtErrors(node, lines.format);
+  using _errors = endOnUncaughtErrors(node, lines);
   const beside = new LogBesideConsole(lines);
   const log = beside.say;
   log(

@@ -2,29 +2,49 @@
  * Ends a node after an error that nobody caught, in its own thread or in that of its HTTP port.
  *
  * Deno would end it too, but with the exit code 1, which means "no", and without a line that a reader of the log finds.
+ * The node must not take another step in a state that may be broken. So nothing here waits for a promise.
  *
  * @module
  */
 import { withoutTokens } from "../config/secrets.ts";
-import { type LogFormat, logLine } from "../platform/deno/mod.ts";
+import { type LineLog, logLine } from "../platform/deno/mod.ts";
 import { endOfError, EXIT_CODES } from "./errors.ts";
+import { pauseSync } from "./io.ts";
 
-export function endOnUncaughtErrors(node: number, format: LogFormat): Disposable {
-  const end = (error: unknown): never => {
-    const { message } = endOfError(error);
-    const stack = withoutTokens(error instanceof Error ? error.stack ?? "" : "");
-    const fields = { code: "internal", exit_code: EXIT_CODES.internal, stack };
-    // Not through the log, which writes in the background: the node must not take another step in a state that may be
-    // broken.
-    if (format === "text" && stack !== "") console.error("%s", stack);
-    console.error(
-      "%s",
-      logLine(format, withoutTokens(`node ${node} ends: ${message}`), { level: "error", fields }),
-    );
-    Deno.exit(EXIT_CODES.internal);
+/** How long the last words get to leave. */
+const WRITING_MS = 250;
+/** A write that has taken so long shows that nobody reads the log. */
+const UNREAD_MS = 1_000;
+
+export function endOnUncaughtErrors(node: number, log: LineLog): Disposable {
+  const end = (error: unknown) => {
+    try {
+      writeLast(lastWordsOf(node, error, log), log);
+    } finally {
+      Deno.exit(EXIT_CODES.internal);
+    }
   };
   const listening = new AbortController();
   addEventListener("error", (event) => end(event.error), listening);
   addEventListener("unhandledrejection", (event) => end(event.reason), listening);
   return { [Symbol.dispose]: () => listening.abort() };
+}
+
+function lastWordsOf(node: number, error: unknown, { format }: LineLog): string {
+  const stack = withoutTokens(error instanceof Error ? error.stack ?? "" : "");
+  const sentence = withoutTokens(`node ${node} ends: ${endOfError(error).message}`);
+  const fields = { code: "internal", exit_code: EXIT_CODES.internal, stack };
+  const line = logLine(format, sentence, { level: "error", fields });
+  return format === "text" && stack !== "" ? `${stack}\n${line}` : line;
+}
+
+/** It must not wait for a reader that has stopped: no supervisor would see the node end. */
+function writeLast(text: string, log: LineLog): void {
+  const writingMs = log.writingMs();
+  if (writingMs === undefined) {
+    Deno.stderr.write(new TextEncoder().encode(`${text}\n`)).catch(() => {});
+    pauseSync(WRITING_MS);
+  } else if (writingMs < UNREAD_MS) {
+    console.error("%s", text); // in the background, Deno would begin it only after the log's own write
+  }
 }

@@ -21,6 +21,8 @@ export interface LineLog extends Log {
   /** Lines that matter less are left out. */
   level: LogLevel;
   readonly format: LogFormat;
+  /** For how long the present write has been under way; undefined if there is none. */
+  writingMs(): number | undefined;
   /** Resolves when all lines are written, or after `limitMs`: a program that ends must not wait for a reader either. */
   written(limitMs: number): Promise<void>;
 }
@@ -31,6 +33,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   let waiting: string[] = [];
   let dropped = 0;
   let writing: Promise<void> | undefined;
+  let beganMs = 0;
 
   async function drain(): Promise<void> {
     try {
@@ -40,6 +43,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
         waiting = [];
         dropped = 0;
         for (let offset = 0; offset < bytes.length;) {
+          beganMs = performance.now();
           offset += await writer.write(bytes.subarray(offset));
         }
       }
@@ -63,6 +67,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   const log: LineLog = Object.assign(write, {
     level: "info" as LogLevel,
     format,
+    writingMs: () => writing && performance.now() - beganMs,
     written: (limitMs: number) => within(limitMs, writing),
   });
   return log;
