@@ -10,10 +10,16 @@
 import type { MemberAddress } from "../client/mod.ts";
 import { isAnyAddress, type Log } from "../node/mod.ts";
 import { EXIT_CODES } from "./errors.ts";
+import { pauseSync } from "./io.ts";
 import { selfCommand } from "./self.ts";
 
-/** After the end of the node, the console gets this time to give the terminal back. */
-const CLOSING_MS = 1_000;
+/**
+ * After the end of the node, the console gets this time to give the terminal back. It needs more than a second to be
+ * sure of that end (`console_command.ts`). If it is killed, the shell is left without echo and Ctrl-C.
+ */
+const CLOSING_MS = 3_000;
+/** The time that it gets for that if this process ends at once. */
+const SIGNAL_MS = 300;
 
 export class AttachedConsole {
   readonly #process: Deno.ChildProcess;
@@ -33,7 +39,19 @@ export class AttachedConsole {
       stderr: "inherit",
     }).spawn();
     this.ended = this.#process.status.then(({ code, signal }) => signal === null && code === EXIT_CODES.done);
+    addEventListener("unload", this.#endAtOnce);
+    void this.ended.then(() => removeEventListener("unload", this.#endAtOnce));
   }
+
+  /** For an uncaught error or a second signal. The shell keeps the modes that it finds when the node has gone. */
+  readonly #endAtOnce = (): void => {
+    try {
+      this.#process.kill("SIGTERM");
+      pauseSync(SIGNAL_MS);
+    } catch {
+      // It has just ended. An error here would change the exit code.
+    }
+  };
 
   /** Call this after the end of the node. The console notices that end by itself, and restores the terminal. */
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import { ConsoleTalk } from "./console_talk.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./io.ts";
 import { linesOf } from "./lines.ts";
+import { beforeSignalsEnd } from "./stop_signals.ts";
 import { nodeNumber } from "./values.ts";
 
 /**
@@ -39,7 +40,11 @@ export async function runConsole(given: Arguments, io: CliIo): Promise<number> {
   if (words.length > 0) return await typeAll(talk, [words.join(" ")], io);
   if (io.terminal === undefined) return await typeAll(talk, linesOf(io.stream()), io);
   const { converse } = await import("./console_prompt.ts");
-  return await converse(talk, io.terminal, given.flags.has("attached"));
+  const { terminal } = io;
+  const isAttached = given.flags.has("attached");
+  // A shell repairs the terminal after a program that a signal has ended. But it knows only the node.
+  using _signals = isAttached ? beforeSignalsEnd(() => terminal.setRaw(false)) : undefined;
+  return await converse(talk, terminal, isAttached);
 }
 
 /** Sends lines from a script. A wrong line does not stop the others, but the exit code shows it. */

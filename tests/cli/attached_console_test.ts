@@ -156,6 +156,21 @@ Deno.test({
   },
 });
 
+for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
+  Deno.test({
+    name: `after ${signals.join(" and ")} the terminal has its echo again${sentence}`,
+    ignore: !hasScript,
+    async fn() {
+      await using terminal = new NodeTerminal("NODE; sleep 0.6; stty -a"); // by itself, the console needs over 1 s
+      const [, pid] = await terminal.until(/starts \(process (\d+)\)/);
+      await terminal.until(/cmd: /);
+      // A second signal ends the node at once.
+      for (const signal of signals) Deno.kill(Number(pid), signal);
+      assertEquals((await terminal.until(/(-?)echo /))[1], "");
+    },
+  });
+}
+
 function isRunning(pid: number): boolean {
   try {
     // A process that has ended and was not waited for is none any more.
