@@ -24,6 +24,7 @@ export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADE
 const TIME = 1;
 const TRACE = 2;
 const MACHINE = 3;
+const LEVEL_MARKS = 4;
 
 /** What the leader of a batch of entries says of time, in the headers of the first of them. */
 export interface TimeStamp {
@@ -97,6 +98,21 @@ export function encodeMachineName(name: string): Uint8Array {
 /** The name of a state machine in the headers of an envelope, if there is one. */
 export function machineNameIn(headers: Uint8Array): string | undefined {
   return fieldIn(headers, MACHINE, (reader) => reader.text(MAX_MACHINE_NAME_BYTES));
+}
+
+/** For how many of its last feature levels a sender gives a checksum. */
+export const MAX_LEVEL_MARKS = 4;
+
+/** The headers of an envelope that have the last of these checksums, one for each feature level of its sender. */
+export function encodeLevelMarks(marks: readonly number[]): Uint8Array {
+  const value = new ByteWriter();
+  for (const mark of marks.slice(-MAX_LEVEL_MARKS)) value.u32(mark);
+  return Uint8Array.of(LEVEL_MARKS, value.length, ...value.view());
+}
+
+/** So many checksums of feature levels in the headers of an envelope, if they are there. */
+export function levelMarksIn(headers: Uint8Array, count: number): number[] | undefined {
+  return fieldIn(headers, LEVEL_MARKS, (reader) => Array.from({ length: count }, () => reader.u32()));
 }
 
 /** What `read` makes of a field; undefined if it is not there, or is shorter than what is read. */

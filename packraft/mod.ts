@@ -49,10 +49,13 @@ export { Fifo } from "./fifo.ts";
 export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
 export { FEATURE_LEVELS } from "./feature_levels.ts";
 export {
+  encodeLevelMarks,
   encodeMachineName,
   encodeTimeStamp,
   encodeTraceParent,
+  levelMarksIn,
   machineNameIn,
+  MAX_LEVEL_MARKS,
   type TimeStamp,
   timeStampIn,
   type TraceParent,

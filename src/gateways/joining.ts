@@ -6,6 +6,7 @@
  */
 import type { Configuration } from "../../packraft/mod.ts";
 import { ClientError, nameOf, NotNowError, OtherClusterError, UnauthenticatedError } from "../client/mod.ts";
+import { ConfigError } from "../config/mod.ts";
 import {
   hasPast,
   type Log,
@@ -45,6 +46,7 @@ export interface JoiningClient {
  *
  * @throws {ClientError} for another cluster, for a token that is not known if the node has no data, and when the
  * client is closed
+ * @throws {ConfigError} if the cluster demands TLS and the client has none, and the node has no data
  * @throws {IdentityError} if the node is no member, and has data of another cluster
  */
 export async function membersToJoin(
@@ -58,7 +60,9 @@ export async function membersToJoin(
   let ownUid: string | undefined;
   const trouble = new TroubleLog(tell, () => performance.now(), REMINDER_MS);
   const ask = <Answer>(question: () => Promise<Answer>) =>
-    requireOwnCluster(client, options).then(question).catch((error) => passingProblemOf(error, knowsMembers));
+    requireOwnCluster(client, options).then(question).catch((error) =>
+      passingProblemOf(error, knowsMembers, options)
+    );
   for (;;) {
     const members = await ask(() => client.members(ATTEMPT));
     if (typeof members !== "string") {
@@ -103,7 +107,15 @@ function hasMember({ members }: Pick<Configuration, "members">, node: number, wa
 }
 
 /** Why nobody answers, if that may pass soon or need not. Throws all other errors. */
-function passingProblemOf(error: unknown, knowsMembers: boolean): string {
+function passingProblemOf(error: unknown, knowsMembers: boolean, { config }: NodeOptions): string {
+  if (!knowsMembers && error instanceof ClientError && error.reason === "noTls") {
+    const fix = config.tls === undefined
+      ? `give ${config.source} the table [tls] of the others`
+      : "give the client of join the option tls";
+    throw new ConfigError("join", `the node to join demands TLS, and was asked without it; ${fix}`, {
+      field: "tls",
+    });
+  }
   if (error instanceof ClientError && !LASTING_ERRORS.includes(error.code)) return error.message;
   // The option to join stays in a unit file, and its token is replaced some day. A node with data needs neither.
   if (knowsMembers && error instanceof UnauthenticatedError) return error.message;

@@ -24,6 +24,7 @@ import type { DataDirectory } from "../storage/data_directory.ts";
 import { type ClientAsker, ClientListener } from "./client_listener.ts";
 import { ConsoleDoor } from "./console_door.ts";
 import { TroubleLog } from "./trouble_log.ts";
+import { LevelNames } from "./level_names.ts";
 import { LuidSource } from "./luids.ts";
 import { memorySharesOf } from "./memory_shares.ts";
 import { openDirectory, requireOwnMembers, storeOf } from "./node_beginning.ts";
@@ -83,8 +84,10 @@ export class Node {
   readonly #sightings: Sightings;
   readonly #consoleDoor: ConsoleDoor | undefined;
   readonly #strangers: Strangers;
-  /** Names the state machine in each envelope, unless it is the key-value store. */
-  readonly #machineHeader: Uint8Array | undefined;
+  /** Undefined in the first version of a program. */
+  readonly #levelNames: LevelNames | undefined;
+  /** What each envelope says of those, and of the state machine unless it is the key-value store. */
+  readonly #ownHeaders: Uint8Array | undefined;
   #isPinChecked = false;
   #isStarted = false;
 
@@ -125,7 +128,9 @@ export class Node {
       closeDirectory: () => this.#directory.close(),
     });
     const store = parts.store ?? storeOf(options, platform);
-    if (store.machineName !== KEY_VALUE_NAME) this.#machineHeader = encodeMachineName(store.machineName);
+    if (store.levels.length > 0) this.#levelNames = new LevelNames(store.levels);
+    const named = store.machineName === KEY_VALUE_NAME ? undefined : encodeMachineName(store.machineName);
+    this.#ownHeaders = joined(named, this.#levelNames?.header);
     const open = () => openDirectory(options, platform, store);
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
@@ -231,7 +236,11 @@ export class Node {
     this.#sightings.received(from, message);
     this.#strangers.heardOwn(from);
     this.#links.heard(from, envelope);
-    this.#replica.receive(from, message, envelope);
+    const speaker = this.#levelNames?.checked(
+      envelope,
+      this.#replica.committedConfiguration.levels?.length ?? 0,
+    );
+    this.#replica.receive(from, message, speaker ?? envelope);
   };
 
   /** Why this node cannot go on, if most of its voters are like this one. */
@@ -296,17 +305,11 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: this.#headers,
+      headers: joined(this.#ownHeaders, this.#parts.outgoing?.headers),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
     return this.#frame.view();
-  }
-
-  get #headers(): Uint8Array | undefined {
-    const machine = this.#machineHeader;
-    const more = this.#parts.outgoing?.headers;
-    return machine === undefined || more === undefined ? machine ?? more : Uint8Array.of(...machine, ...more);
   }
 
   get #cluster(): Cluster {
@@ -418,4 +421,8 @@ export class Node {
     if (this.#isStarted) this.#ending.failSoon(error);
     else throw error;
   }
+}
+
+function joined(headers: Uint8Array | undefined, more: Uint8Array | undefined): Uint8Array | undefined {
+  return headers === undefined || more === undefined ? headers ?? more : Uint8Array.of(...headers, ...more);
 }

@@ -6,9 +6,10 @@ import {
   ClientClosedError,
   DraftyClient,
   OtherClusterError,
+  RequestError,
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
-import { parseClusterConfig } from "../../src/config/mod.ts";
+import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { withAnotherMachine } from "../../src/node/node_end.ts";
@@ -19,7 +20,7 @@ import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { run as runPatiently } from "../cli/patient_capture.ts";
 import { HttpCluster } from "../gateways/http_node.ts";
-import { HOST, testOnLoopback, until } from "./loopback.ts";
+import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
 
 const decoder = new TextDecoder();
 
@@ -273,3 +274,42 @@ Deno.test("a node of another machine is told to keep its directory if that holds
   const { message } = withAnotherMachine(options, { own: "key-value", theirs: "counter", hasEntries: true });
   assertMatch(message, /data\/2 is only for "key-value": keep it/);
 });
+
+testOnLoopback("a leader does not log its own name for a level while a member has another", async () => {
+  await using fixture = new Fixture();
+  const { client } = fixture;
+  const first = await fixture.startFirst();
+  await client.register(2, fixture.newAddress);
+  const members = await client.members();
+  const second = await fixture.start("new", { members, machine: new Counter(), levels: ["2.0"] });
+  await fixture.untilNewVotes();
+  await first.stop();
+  const canary = await fixture.startFirst({ levels: ["2.0-rc1"] });
+  await client.submit("1"); // the leader, whichever it is, has heard the other
+  await pause(1_000); // it would raise the level within an election timeout
+  assertEquals((await client.explain()).configuration.levels, undefined);
+
+  await canary.stop();
+  await fixture.startFirst({ levels: ["2.0"] });
+  await eventually(
+    "the level to rise",
+    30_000,
+    async () => `${(await client.explain()).configuration.levels}` === "2.0",
+  );
+  await second.stop();
+  assertEquals((await second.ended).error, undefined);
+});
+
+testOnLoopback(
+  "a node that joins does not wait for a cluster that demands TLS of a client without",
+  async () => {
+    await using fixture = new Fixture();
+    const refuse = () => Promise.reject(new RequestError("this node refuses the connection", "noTls"));
+    const join = { status: refuse, members: refuse, explain: refuse };
+    await assertRejects(
+      () => fixture.start("new", { join }),
+      ConfigError,
+      "demands TLS, and was asked without it",
+    );
+  },
+);
