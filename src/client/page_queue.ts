@@ -21,6 +21,10 @@ export function hasMore(page: Page): boolean {
   return page.type === "SubscribeResponse" ? !page.isOver : page.more;
 }
 
+function saysNothing(page: Page): boolean {
+  return page.type === "SubscribeResponse" && !page.isOver && page.toldUpTo === 0 && page.news.length === 0;
+}
+
 export class PageQueue {
   readonly #maxPages: number;
   #pages: Page[] = [];
@@ -46,6 +50,8 @@ export class PageQueue {
     if (!this.#isBegun) this.onBegun?.(page);
     this.#isBegun = true;
     if (this.#end !== undefined) return;
+    // A machine that looks through much sends hundreds of these at once. No loop could take them faster.
+    if (this.#pages.length > 0 && saysNothing(page)) return;
     if (this.#pages.length >= this.#maxPages) {
       const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
         "take them faster, or subscribe again from where the loop has got to";

@@ -132,7 +132,7 @@ export class Pursuit {
     const attempt = attemptOf(request, outcome);
     if (pages?.isBegun === true && !isFinal(request, outcome)) {
       if (isSilence(attempt)) this.#learn(server, attempt, false); // or a watch would begin there again
-      throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, outcome);
+      throw this.#shared.servers.isClosed ? clientClosed() : brokenOff(server, request, outcome);
     }
     const decision = this.#progress.after(server, attempt);
     // Not after a broken connection: each ping would end the pause, and the next attempt would break at once.
@@ -251,14 +251,21 @@ function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
 }
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */
-function brokenOff(server: ServerAddress, outcome: Outcome): NoAnswerError | RequestError {
+function brokenOff(
+  server: ServerAddress,
+  request: ClientRequest,
+  outcome: Outcome,
+): NoAnswerError | RequestError {
   const last = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
   // The state machine has failed. It would do the same for whoever asks again.
   if (last?.type === "ErrorResponse" && last.code === "badRequest") {
     return new RequestError(last.message, last.reason);
   }
   const why = outcome.kind === "answered" ? reasonIn(last) : outcome.reason;
-  return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ask again for all of it`);
+  const fix = request.type === "SubscribeRequest"
+    ? "subscribe again, and mind that news may have come meanwhile"
+    : "ask again for all of it";
+  return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ${fix}`);
 }
 
 function reasonIn(last: ClientResponse | undefined): string {

@@ -47,6 +47,21 @@ newsTest("news are walked to their end", [told(1), told(2), told(3, true)], asyn
   assertEquals(seen, [1, 1, 2, 2, 3, 3]);
 });
 
+const NOTHING: ClientResponse = { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news: [] };
+
+newsTest(
+  "responses that say nothing do not make a loop too slow",
+  [told(1), ...Array(3_000).fill(NOTHING), told(2, true)],
+  async (client) => {
+    const seen: number[] = [];
+    for await (const { news } of client.subscribe("all")) {
+      await client.ping(); // its answer comes after all of them
+      seen.push(...news[0] ?? []);
+    }
+    assertEquals(seen, [1, 2]);
+  },
+);
+
 newsTest("who stops walking tells the node, and the connection stays", [told(1)], async (client, server) => {
   for await (const _ of client.subscribe("all")) break;
   await client.ping();
@@ -69,7 +84,7 @@ newsTest(
     const pings = () => server.requests.filter(({ type }) => type === "PingRequest").length;
     for (let count = 1; count <= 3; count++) while (pings() < count) await time.pass(500);
     server.handler = () => "silence";
-    const lost = assertRejects(() => next, NoAnswerError, "broke off");
+    const lost = assertRejects(() => next, NoAnswerError, "subscribe again");
     for (let seconds = 0; seconds < 4; seconds++) await time.pass(1_000);
     await lost;
   },
