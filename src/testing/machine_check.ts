@@ -12,6 +12,8 @@ import { type Lend, MachineHost } from "./machine_host.ts";
 import { MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
 import type { Trial } from "./trial.ts";
 
+const THREW = "it threw";
+
 /** What a machine understands. */
 export interface MachineSamples {
   /** Commands that change the state, best in different ways. */
@@ -54,9 +56,14 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
     for (const { rule, problemOf } of MACHINE_RULES) {
       const problem = tried(problemOf, trial);
       if (problem === undefined) continue;
+      const mayBeSamples = samples.watched === undefined && rule.startsWith("subscribe()") &&
+        problem.startsWith(THREW);
+      const hint = mayBeSamples
+        ? ". If subscribe() takes other questions than query(), give those as watched"
+        : "";
       throw new MachineCheckError(
         "brokenMachine",
-        `the state machine "${make().name}" breaks its contract: ${rule}. In history ${number}, ${problem}`,
+        `the state machine "${make().name}" breaks its contract: ${rule}. In history ${number}, ${problem}${hint}`,
         rule,
       );
     }
@@ -77,6 +84,6 @@ function tried(problemOf: MachineRule["problemOf"], trial: Trial): string | unde
     return problemOf(trial);
   } catch (error) {
     const where = error instanceof Error ? /^\s*(at .*)$/m.exec(error.stack ?? "")?.[1] : undefined;
-    return `it threw: ${error}${where === undefined ? "" : `, ${where}`}`;
+    return `${THREW}: ${error}${where === undefined ? "" : `, ${where}`}`;
   }
 }

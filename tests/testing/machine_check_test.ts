@@ -19,6 +19,21 @@ Deno.test("checkStateMachine() takes a machine that keeps its contract", () => {
   checkStateMachine(() => new Texts(), SAMPLES);
 });
 
+Deno.test("a machine whose subscribe() takes other questions is told of the samples for those", () => {
+  class Topics extends Texts {
+    override subscribe(question: Uint8Array, changed: () => void): Subscription {
+      if (question[0] !== 0x23) throw new Error("no such topic");
+      return super.subscribe(question.subarray(1), changed);
+    }
+  }
+  assertThrows(
+    () => checkStateMachine(() => new Topics(), SAMPLES),
+    MachineCheckError,
+    "give those as watched",
+  );
+  checkStateMachine(() => new Topics(), { ...SAMPLES, watched: [encoder.encode("#a")] });
+});
+
 Deno.test("the key-value store keeps the contract of a state machine, with pages of many pairs too", () => {
   const put = (key: string, value: Uint8Array) => {
     const length = [0x80 | value.length & 0x7f, 0x80 | value.length >>> 7 & 0x7f, value.length >>> 14];
