@@ -1,7 +1,7 @@
 /** When a connection that has written may be closed. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
-import { type Exchange, HttpListener } from "../../src/gateways/http/mod.ts";
+import { type Exchange, HttpListener, Refusal } from "../../src/gateways/http/mod.ts";
 import { Writers } from "../../src/gateways/kv_connect/writers.ts";
 import { HOST, testOnLoopback } from "../node/loopback.ts";
 import { bytesOf, DATABASE_ID, Door, ManualClock } from "./door.ts";
@@ -29,6 +29,16 @@ Deno.test("a connection may be closed when its last write is long ago", async ()
   assertEquals(writers.mayClose(line), false);
   clock.pass(1);
   assertEquals(writers.mayClose(line), true);
+});
+
+Deno.test("a write that was refused gives its connection no time, but one that may be done does", async () => {
+  const { line, writers } = setUp();
+  const fail = (code: Refusal["code"]) =>
+    assertRejects(() => writers.whileWriting(line, () => Promise.reject(new Refusal(code, "by this test"))));
+  await fail("forbidden");
+  assertEquals([writers.hasWritten(line), writers.mayClose(line)], [false, true]);
+  await fail("outcomeUnknown");
+  assertEquals([writers.hasWritten(line), writers.mayClose(line)], [true, false]);
 });
 
 Deno.test("a write puts off the closing of its connection", async () => {

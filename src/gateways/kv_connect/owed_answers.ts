@@ -222,7 +222,7 @@ export class OwedAnswers {
 
   /** Returns whether it has closed the connection. */
   #maybeClose({ line, stalledMs }: OwedAnswer): boolean {
-    const [limitMs, setting] = this.#writers.has(line)
+    const [limitMs, setting] = this.#writers.hasWritten(line)
       ? [this.#limits.idleTimeoutMs, "idle_timeout_ms"]
       : [this.#limits.frameTimeoutMs, "frame_timeout_ms"];
     // The first sweep may have come right after a piece was taken.

@@ -8,10 +8,11 @@
  */
 import { type ClientLine, Refusal } from "../http/mod.ts";
 import type { Clock } from "./clock.ts";
+import { refusalOf } from "./refusals.ts";
 
 interface Writer {
   underWayCount: number;
-  /** When the last write has ended. */
+  /** When the last write has ended that may have been done. */
   wroteMs: number;
 }
 
@@ -35,17 +36,22 @@ export class Writers {
     let writer = this.#known.get(line);
     if (writer === undefined) this.#known.set(line, writer = { underWayCount: 0, wroteMs: -Infinity });
     writer.underWayCount++;
+    let mayBeDone = true;
     try {
       return await write();
+    } catch (error) {
+      // Else a token that may only read could keep its connection from ever being closed.
+      mayBeDone = refusalOf(error).fault !== "sender";
+      throw error;
     } finally {
       writer.underWayCount--;
-      writer.wroteMs = this.#clock.nowMs();
+      if (mayBeDone) writer.wroteMs = this.#clock.nowMs();
     }
   }
 
-  /** Whether a connection has ever begun a write. */
-  has(line: ClientLine): boolean {
-    return this.#known.has(line);
+  /** Whether a connection has ever sent a write that may have been done. */
+  hasWritten(line: ClientLine): boolean {
+    return (this.#known.get(line)?.wroteMs ?? -Infinity) > -Infinity;
   }
 
   /** Whether the client of a connection has had time for the answers to all its writes. */
