@@ -9,7 +9,7 @@
 import { withoutTokens } from "../config/secrets.ts";
 import { type LineLog, logLine } from "../platform/deno/mod.ts";
 import { endOfError, EXIT_CODES } from "./errors.ts";
-import { pauseSync } from "./io.ts";
+import { pauseSync, processIo } from "./io.ts";
 
 /** How long the last words get to leave. */
 const WRITING_MS = 250;
@@ -35,16 +35,16 @@ function lastWordsOf(node: number, error: unknown, { format }: LineLog): string 
   const sentence = withoutTokens(`node ${node} ends: ${endOfError(error).message}`);
   const fields = { code: "internal", exit_code: EXIT_CODES.internal, stack };
   const line = logLine(format, sentence, { level: "error", fields });
-  return format === "text" && stack !== "" ? `${stack}\n${line}` : line;
+  return format === "text" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
 }
 
 /** It must not wait for a reader that has stopped: no supervisor would see the node end. */
 function writeLast(text: string, log: LineLog): void {
   const writingMs = log.writingMs();
   if (writingMs === undefined) {
-    Deno.stderr.write(new TextEncoder().encode(`${text}\n`)).catch(() => {});
+    Deno.stderr.write(new TextEncoder().encode(text)).catch(() => {});
     pauseSync(WRITING_MS);
   } else if (writingMs < UNREAD_MS) {
-    console.error("%s", text); // in the background, Deno would begin it only after the log's own write
+    processIo().err(text); // in the background, Deno would begin it only after the log's own write
   }
 }

@@ -1,5 +1,5 @@
 /**
- * drafty with three bugs, each of which a signal sets off.
+ * drafty with bugs, each of which a signal sets off.
  *
  * @module
  */
@@ -18,7 +18,17 @@ export const BUGS = {
   SIGALRM: () => thread?.postMessage(null),
 } satisfies Partial<Record<Deno.Signal, () => unknown>>;
 
+/** It fills standard error before it throws. */
+export const FLOODING_SIGNAL = "SIGXCPU";
+
 if (import.meta.main) {
+  Deno.addSignalListener(FLOODING_SIGNAL, () => {
+    const flood = async () => {
+      for (;;) await Deno.stderr.write(new Uint8Array(64 * 1024));
+    };
+    void flood();
+    setTimeout(BUGS.SIGURG, 2_000);
+  });
   globalThis.Worker = class extends Worker {
     constructor(...args: ConstructorParameters<typeof Worker>) {
       super(...args);

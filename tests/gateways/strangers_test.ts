@@ -1,5 +1,5 @@
 /** What those without a token can do to the port for HTTP, and to the clients beside them. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { healthRoutes } from "../../src/gateways/http/health.ts";
