@@ -169,9 +169,7 @@ export class HttpConnections {
       room: () => connection.room(),
       came: (bytes) => {
         this.#strangers.noteBytes(connection, bytes.length);
-        const stops = backlog.noteRead(bytes);
-        // A stranger has no write under way, so Deno may end his connection.
-        return connection.isKnown ? stops : undefined;
+        return backlog.noteRead(bytes);
       },
       whenServerHasRead: () => this.#echo.heard(),
       writes: () => backlog.noteWriting(),

@@ -7,52 +7,45 @@
  * @module
  */
 import { closeQuietly } from "../../platform/deno/socket_stream.ts";
-import type { SocketPairs } from "./socket_pairs.ts";
-
-interface Pair {
-  readonly near: Deno.Conn;
-  readonly far: Deno.Conn;
-}
+import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
 
 export class Echo {
-  readonly #pairs: Pick<SocketPairs, "open">;
-  readonly #closed = Promise.withResolvers<undefined>();
-  /** The pair, when all who asked earlier have heard their byte. It is made when it is first needed. */
-  #free = Promise.resolve<Pair | undefined>(undefined);
+  #near: NearEnd | undefined;
+  #far: Deno.Conn | undefined;
+  /** The last byte that was asked for. */
+  #last = Promise.resolve();
+  /** The same, until it is sent. All who ask meanwhile share it, so a crowd holds nobody up. */
+  #unsent: Promise<void> | undefined;
+  #isClosed = false;
 
+  /** Makes its pair at once: when it is needed, a flood may have taken all descriptors. */
   constructor(pairs: Pick<SocketPairs, "open">) {
-    this.#pairs = pairs;
+    pairs.open((far) => this.#far = far).then((near) => {
+      this.#near = near;
+      if (this.#isClosed) near.close();
+      else near.socket.setNoDelay(true);
+    }).catch(() => {});
   }
 
-  /** Never rejects. It does not wait if no pair can be had. */
-  heard(): Promise<unknown> {
-    return this.#free = this.#free.then((pair) => pair ?? this.#open()).then(sendThrough, () => undefined);
+  /** Never rejects. Without its pair it does not wait. */
+  heard(): Promise<void> {
+    return this.#unsent ??= this.#last = this.#last.then(() => this.#send());
   }
 
   close(): void {
-    this.#closed.resolve(undefined);
+    this.#isClosed = true;
+    this.#near?.close();
+    if (this.#far !== undefined) closeQuietly(this.#far);
   }
 
-  async #open(): Promise<Pair | undefined> {
-    const accepted = Promise.withResolvers<Deno.Conn>();
-    const near = await this.#pairs.open(accepted.resolve);
-    near.socket.setNoDelay(true);
-    void this.#closed.promise.then(() => {
-      near.close();
-      void accepted.promise.then(closeQuietly);
-    });
-    const far = await Promise.race([accepted.promise, this.#closed.promise]);
-    return far && { near: near.socket, far };
-  }
-}
-
-/** Resolves to undefined if the pair is closed. */
-async function sendThrough(pair: Pair | undefined): Promise<Pair | undefined> {
-  try {
-    // The read begins first, so that it has to wait for the system.
-    await Promise.all([pair?.far.read(new Uint8Array(1)), pair?.near.write(new Uint8Array(1))]);
-    return pair;
-  } catch {
-    return undefined;
+  async #send(): Promise<void> {
+    this.#unsent = undefined;
+    if (this.#near === undefined || this.#far === undefined) return;
+    try {
+      // The read begins first, so that it has to wait for the system.
+      await Promise.all([this.#far.read(new Uint8Array(1)), this.#near.socket.write(new Uint8Array(1))]);
+    } catch {
+      // The port is closed.
+    }
   }
 }
