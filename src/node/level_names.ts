@@ -35,9 +35,12 @@ export class LevelNames {
     const { level, headers } = envelope;
     const shared = Math.min(level, this.#marks.length);
     if (shared <= loggedLevel || headers === undefined) return envelope;
-    const theirs = levelMarksIn(headers, Math.min(level, MAX_LEVEL_MARKS))?.at(shared - level - 1);
-    return theirs === undefined || theirs === this.#marks[shared - 1]
-      ? envelope
-      : { ...envelope, level: loggedLevel };
+    const marks = levelMarksIn(headers, Math.min(level, MAX_LEVEL_MARKS));
+    const markOf = (one: number) => marks?.at(one - level - 1);
+    // It has none for this level if it is far ahead.
+    if (markOf(shared) === undefined) return envelope;
+    let agreed = shared;
+    while (agreed > loggedLevel && markOf(agreed) !== this.#marks[agreed - 1]) agreed--;
+    return agreed === shared ? envelope : { ...envelope, level: agreed };
   }
 }

@@ -20,11 +20,15 @@ Deno.test("a peer whose names fit counts with its own level, however many it kno
   }
 });
 
-Deno.test("a peer with other names counts only for the levels in the log", () => {
-  for (const theirs of ["ax", "abx", "axc", "abxdef"]) {
-    assertEquals(countedLevel("abc", theirs, 1), 1, theirs);
-  }
-  assertEquals(countedLevel("abc", "abx", 3), 3);
+Deno.test("a peer with other names counts for the levels before those, and for the ones in the log", () => {
+  assertEquals(["ax", "abx", "axc", "xbc", "abxde"].map((theirs) => countedLevel("abc", theirs, 0)), [
+    1,
+    2,
+    1,
+    0,
+    2,
+  ]);
+  assertEquals([countedLevel("abc", "xbc", 1), countedLevel("abc", "abx", 3)], [1, 3]);
 });
 
 Deno.test("all headers of an envelope fit in together", () => {
