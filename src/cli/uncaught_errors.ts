@@ -13,8 +13,6 @@ import { pauseSync, processIo } from "./io.ts";
 
 /** How long the last words get to leave. */
 const WRITING_MS = 250;
-/** A write that has taken so long shows that nobody reads the log. */
-const UNREAD_MS = 1_000;
 
 export function endOnUncaughtErrors(node: number, log: LineLog): Disposable {
   const end = (error: unknown) => {
@@ -40,11 +38,14 @@ function lastWordsOf(node: number, error: unknown, { format }: LineLog): string 
 
 /** It must not wait for a reader that has stopped: no supervisor would see the node end. */
 function writeLast(text: string, log: LineLog): void {
-  const writingMs = log.writingMs();
-  if (writingMs === undefined) {
-    Deno.stderr.write(new TextEncoder().encode(text)).catch(() => {});
-    pauseSync(WRITING_MS);
-  } else if (writingMs < UNREAD_MS) {
-    processIo().err(text); // in the background, Deno would begin it only after the log's own write
+  switch (log.state()) {
+    case "idle":
+      Deno.stderr.write(new TextEncoder().encode(text)).catch(() => {});
+      return pauseSync(WRITING_MS);
+    case "writing":
+      // Deno would begin a write in the background only after that one. This waits if the reader has only just stopped.
+      return processIo().err(text);
+    case "stalled":
+      return;
   }
 }

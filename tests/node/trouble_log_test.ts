@@ -1,4 +1,5 @@
 import { assertEquals, assertMatch } from "@std/assert";
+import { pauseSync } from "../../src/cli/io.ts";
 import { TroubleLog } from "../../src/node/trouble_log.ts";
 import { lineLog } from "../../src/platform/deno/line_log.ts";
 import { until } from "./loopback.ts";
@@ -45,6 +46,18 @@ Deno.test("lineLog() writes each line whole and in order, with its date and time
     reader.lines.map((line) => line.slice(STAMP_LENGTH)),
     Array.from({ length: 20 }, (_, i) => `line ${i}`),
   );
+});
+
+Deno.test("lineLog() knows a reader that has stopped, and does not take a long turn for one", async () => {
+  const reader = new Reader();
+  const log = lineLog(reader);
+  reader.stop();
+  log("a line");
+  pauseSync(300);
+  assertEquals(log.state(), "writing");
+  await until(() => log.state() === "stalled", "the write has stalled");
+  reader.goOn();
+  await until(() => log.state() === "idle", "the line is written");
 });
 
 Deno.test("lineLog() waits for nobody: it keeps a bounded number of lines and counts what it drops", async () => {

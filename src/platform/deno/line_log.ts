@@ -10,6 +10,7 @@ import { type LogFormat, logLine } from "./log_formats.ts";
 import { within } from "./time_limit.ts";
 
 const MAX_WAITING_LINES = 4_096;
+const STALLED_MS = 250;
 
 /** Receives the bytes of a log. One write may take only a part of them. */
 export interface LogWriter {
@@ -21,8 +22,8 @@ export interface LineLog extends Log {
   /** Lines that matter less are left out. */
   level: LogLevel;
   readonly format: LogFormat;
-  /** For how long the present write has been under way; undefined if there is none. */
-  writingMs(): number | undefined;
+  /** A write has stalled if a timer has rung before its end. The clock would not do: this thread may have been busy. */
+  state(): "idle" | "writing" | "stalled";
   /** Resolves when all lines are written, or after `limitMs`: a program that ends must not wait for a reader either. */
   written(limitMs: number): Promise<void>;
 }
@@ -33,7 +34,18 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   let waiting: string[] = [];
   let dropped = 0;
   let writing: Promise<void> | undefined;
-  let beganMs = 0;
+  let isStalled = false;
+
+  async function writeWatched(bytes: Uint8Array): Promise<number> {
+    const timer = setTimeout(() => isStalled = true, STALLED_MS);
+    Deno.unrefTimer(timer);
+    try {
+      return await writer.write(bytes);
+    } finally {
+      clearTimeout(timer);
+      isStalled = false;
+    }
+  }
 
   async function drain(): Promise<void> {
     try {
@@ -43,8 +55,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
         waiting = [];
         dropped = 0;
         for (let offset = 0; offset < bytes.length;) {
-          beganMs = performance.now();
-          offset += await writer.write(bytes.subarray(offset));
+          offset += await writeWatched(bytes.subarray(offset));
         }
       }
     } catch {
@@ -67,7 +78,7 @@ export function lineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "te
   const log: LineLog = Object.assign(write, {
     level: "info" as LogLevel,
     format,
-    writingMs: () => writing && performance.now() - beganMs,
+    state: () => writing === undefined ? "idle" : isStalled ? "stalled" : "writing",
     written: (limitMs: number) => within(limitMs, writing),
   });
   return log;
