@@ -115,6 +115,14 @@ export function levelMarksIn(headers: Uint8Array, count: number): number[] | und
   return fieldIn(headers, LEVEL_MARKS, (reader) => Array.from({ length: count }, () => reader.u32()));
 }
 
+/** Two runs of headers as one. If there is only one, it is not copied. */
+export function joinedHeaders(
+  headers: Uint8Array | undefined,
+  more: Uint8Array | undefined,
+): Uint8Array | undefined {
+  return headers === undefined || more === undefined ? headers ?? more : Uint8Array.of(...headers, ...more);
+}
+
 /** What `read` makes of a field; undefined if it is not there, or is shorter than what is read. */
 function fieldIn<Value>(
   headers: Uint8Array,

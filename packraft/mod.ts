@@ -53,6 +53,7 @@ export {
   encodeMachineName,
   encodeTimeStamp,
   encodeTraceParent,
+  joinedHeaders,
   levelMarksIn,
   machineNameIn,
   MAX_LEVEL_MARKS,

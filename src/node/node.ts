@@ -5,7 +5,13 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
-import { appendPacket, ByteWriter, encodeMachineName, KEY_VALUE_NAME } from "../../packraft/mod.ts";
+import {
+  appendPacket,
+  ByteWriter,
+  encodeMachineName,
+  joinedHeaders,
+  KEY_VALUE_NAME,
+} from "../../packraft/mod.ts";
 import { AccessPolicy } from "../access/mod.ts";
 import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
@@ -130,7 +136,7 @@ export class Node {
     const store = parts.store ?? storeOf(options, platform);
     if (store.levels.length > 0) this.#levelNames = new LevelNames(store.levels);
     const named = store.machineName === KEY_VALUE_NAME ? undefined : encodeMachineName(store.machineName);
-    this.#ownHeaders = joined(named, this.#levelNames?.header);
+    this.#ownHeaders = joinedHeaders(named, this.#levelNames?.header);
     const open = () => openDirectory(options, platform, store);
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
@@ -305,7 +311,7 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: joined(this.#ownHeaders, this.#parts.outgoing?.headers),
+      headers: joinedHeaders(this.#ownHeaders, this.#parts.outgoing?.headers),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
@@ -421,8 +427,4 @@ export class Node {
     if (this.#isStarted) this.#ending.failSoon(error);
     else throw error;
   }
-}
-
-function joined(headers: Uint8Array | undefined, more: Uint8Array | undefined): Uint8Array | undefined {
-  return headers === undefined || more === undefined ? headers ?? more : Uint8Array.of(...headers, ...more);
 }

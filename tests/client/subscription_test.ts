@@ -1,7 +1,7 @@
 /**
  * News of a state machine on their way to a client.
  */
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { ClientClosedError, DraftyClient, NoAnswerError, TooSlowError } from "../../src/client/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
@@ -84,9 +84,9 @@ newsTest(
     const pings = () => server.requests.filter(({ type }) => type === "PingRequest").length;
     for (let count = 1; count <= 3; count++) while (pings() < count) await time.pass(500);
     server.handler = () => "silence";
-    const lost = assertRejects(() => next, NoAnswerError, "subscribe again");
+    const lost = assertRejects(() => next, NoAnswerError, "broke off");
     for (let seconds = 0; seconds < 4; seconds++) await time.pass(1_000);
-    await lost;
+    assertStringIncludes((await lost).message, "subscribe again");
   },
 );
 

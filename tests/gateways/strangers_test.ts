@@ -108,13 +108,17 @@ testOnLoopback(
     await using stack = new AsyncDisposableStack();
     stack.defer(() => listener.close(() => {}));
     let closedCount = 0;
-    for (let i = 0; i < 20; i++) {
-      const silent = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
-      void next(silent).then(() => closedCount++);
+    {
+      using all = new DisposableStack();
+      for (let i = 0; i < 20; i++) {
+        const silent = all.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+        void next(silent).then(() => closedCount++);
+      }
+      await until(() => closedCount >= 12, "all but four for each connection are closed");
+      const client = all.use(Deno.createHttpClient({ caCerts: [HOME.cert] }));
+      assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
     }
-    await until(() => closedCount >= 12, "all but four for each connection are closed");
-    using client = Deno.createHttpClient({ caCerts: [HOME.cert] });
-    assertEquals(await (await fetch(`https://localhost:${listener.port}/`, { client })).text(), "hello");
+    await until(() => listener.counts.accepted >= 21 && listener.counts.open === 0, "all have gone");
   },
 );
 
