@@ -78,6 +78,8 @@ const HELD_BACK = 64;
 const SHORTAGE_MS = 60_000;
 /** Closed connections give their descriptors back within this time. It is shorter than the pause of a port that lacks one. */
 const GIVING_BACK_MS = 40;
+/** A sweep that is later than this waits so long for the node to read its sockets. */
+const CATCHING_UP_MS = 100;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions;
@@ -244,8 +246,20 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       if (trouble.leftMs < 0) this.#close(connection, trouble.kind, trouble.detail);
       else waitMs = Math.min(waitMs, trouble.leftMs);
     }
-    if (this.#connections.size === 0) return;
-    this.#cancelSweep = this.#options.timers.after(Math.ceil(waitMs) + 1, () => this.sweep());
+    if (this.#connections.size > 0) this.#sweepAfter(Math.ceil(waitMs) + 1);
+  }
+
+  /**
+   * After this process has stood still, timers ring before sockets are read, and clients that have spoken seem silent.
+   * So a late sweep waits, but only once: a node that is always late must still close connections.
+   */
+  #sweepAfter(waitMs: number): void {
+    const { timers } = this.#options;
+    const dueMs = timers.now() + waitMs;
+    this.#cancelSweep = timers.after(waitMs, () => {
+      if (timers.now() - dueMs <= CATCHING_UP_MS) this.sweep();
+      else this.#cancelSweep = timers.after(CATCHING_UP_MS, () => this.sweep());
+    });
   }
 
   /** What would close a connection if nothing more happened on it, and how long it has left. */

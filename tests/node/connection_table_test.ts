@@ -390,3 +390,33 @@ Deno.test("where all are too many, a stranger goes before a client of the addres
   for (const luid of ["c", "d"]) table.add(from(luid, "10.0.0.1"));
   assertEquals(closed, ["stranger", "a"]);
 });
+
+Deno.test("a node that has stood still reads its sockets before it calls anybody silent, but waits only once", () => {
+  const closed: string[] = [];
+  let nowMs = 0;
+  let ring = () => {};
+  const table = new ConnectionTable({
+    ...NUMBERS,
+    maxIncompleteBytes: 1_000,
+    frameLimitMs: 5_000,
+    idleLimitMs: 60_000,
+    timers: {
+      now: () => nowMs,
+      after(_delayMs, run) {
+        ring = run;
+        return () => {};
+      },
+    },
+    onClosed: (_kind, luid) => closed.push(luid),
+  });
+  const from = (luid: string) => new TrackedConnection(luid, { remoteHost: "", close() {} }, () => nowMs);
+  const honest = from("honest");
+  table.add(honest);
+  table.add(from("mute"));
+  nowMs = 6_000;
+  ring();
+  honest.heard(true, 0);
+  nowMs = 7_000;
+  ring();
+  assertEquals(closed, ["mute"]);
+});
