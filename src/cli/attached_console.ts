@@ -10,7 +10,7 @@
 import type { MemberAddress } from "../client/mod.ts";
 import { isAnyAddress, type Log } from "../node/mod.ts";
 import { EXIT_CODES } from "./errors.ts";
-import { pauseSync } from "./io.ts";
+import { pauseSync } from "./pause.ts";
 import { selfCommand } from "./self.ts";
 
 /**

@@ -6,6 +6,7 @@
 import type { ClientPlatform } from "../client/mod.ts";
 import { CommandError } from "./errors.ts";
 import { outputAtomBytes, outputPieces } from "./output_pieces.ts";
+import { pauseSync } from "./pause.ts";
 import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
 
 export interface CliIo {
@@ -163,7 +164,7 @@ function writeOutSync(bytes: Uint8Array): void {
       piece = pieces.next(Deno.stdout.writeSync(piece.value));
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      pauseSync();
+      pauseSync(PAUSE_MS);
       piece = pieces.next(undefined);
     }
   }
@@ -216,12 +217,7 @@ function whenReady<Result>(run: () => Result): Result {
       return run();
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      pauseSync();
+      pauseSync(PAUSE_MS);
     }
   }
-}
-
-/** Holds this thread still: no timer rings, and no socket is read. */
-export function pauseSync(ms = PAUSE_MS): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -9,7 +9,8 @@
 import { withoutTokens } from "../config/secrets.ts";
 import { type LineLog, logLine } from "../platform/deno/mod.ts";
 import { endOfError, EXIT_CODES } from "./errors.ts";
-import { pauseSync, processIo } from "./io.ts";
+import { processIo } from "./io.ts";
+import { pauseSync } from "./pause.ts";
 
 /** How long the last words get to leave. */
 const WRITING_MS = 250;

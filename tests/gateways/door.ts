@@ -12,6 +12,9 @@ import { type Clock, KvConnectGateway } from "../../src/gateways/kv_connect/mod.
 import { MachineStore } from "./machine_store.ts";
 
 export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
+/** The bodies that set `["a"]` to "hello" and watch it, in hexadecimal. */
+export const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
+export const WATCH_A = "0a05 0a03026100";
 const LOOPBACK = "127.0.0.1";
 
 /** Goes on when it is told to. */

@@ -12,14 +12,12 @@ import { Callers } from "../../src/gateways/callers.ts";
 import { HttpListener, Refusal } from "../../src/gateways/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/gateways/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { DATABASE_ID } from "./door.ts";
+import { bytesOf, DATABASE_ID, SET_A, WATCH_A } from "./door.ts";
 import { MachineStore } from "./machine_store.ts";
 
 const HOST = "127.0.0.1";
 const COUNT = 30;
 const HELLO = { answer: () => new Response("hello"), close: () => {} };
-const WATCH_A = Uint8Array.fromHex("0a050a03026100");
-const SET_A = Uint8Array.fromHex("12160a03026100120d0a09ff0f220568656c6c6f10011801");
 const HEADERS = {
   authorization: "Bearer x",
   "x-denokv-version": "3",
@@ -54,16 +52,16 @@ testOnProcesses(
 
     async function set(): Promise<number> {
       const url = `http://${HOST}:${port}/kv/atomic_write`;
-      const response = await fetch(url, { method: "POST", headers: HEADERS, body: SET_A });
+      const response = await fetch(url, { method: "POST", headers: HEADERS, body: bytesOf(SET_A) });
       await response.body?.cancel();
       return response.status;
     }
 
     try {
       for (let i = 0; i < COUNT; i++) {
-        await begin("atomic_write", 1_000, SET_A);
-        await begin("watch", WATCH_A.length, WATCH_A);
-        await begin("\0nonsense", 0, SET_A);
+        await begin("atomic_write", 1_000, bytesOf(SET_A));
+        await begin("watch", bytesOf(WATCH_A).length, bytesOf(WATCH_A));
+        await begin("\0nonsense", 0, bytesOf(SET_A));
         assertEquals(await set(), 200);
       }
       // Of what was sent by halves nothing was done, and those who watch the same share what is asked of the store.

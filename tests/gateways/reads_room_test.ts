@@ -1,9 +1,8 @@
 /** Reads that wait must not take the room of writes. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { bytesOf, Door, exchangeWith } from "./door.ts";
+import { bytesOf, Door, exchangeWith, SET_A } from "./door.ts";
 
 const GET_A = "0a0d 0a03026100 120402610000 1801";
-const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
 /** It holds 127 requests. */
 const SHARE_BYTES = 1024 * 1024;
 

@@ -10,11 +10,10 @@ import type { Log } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { bytesOf, SET_A } from "./door.ts";
 import { writeTokens } from "./token_files.ts";
 
 const HOST = "127.0.0.1";
-/** `["a"]` is set to "hello", as Deno's client asks for it. */
-const SET_A = Uint8Array.fromHex("12160a03026100120d0a09ff0f220568656c6c6f10011801");
 
 testOnProcesses("a node hands on writes of Deno KV although its new ca.pem cannot be used", async () => {
   await using stack = new AsyncDisposableStack();
@@ -55,7 +54,7 @@ testOnProcesses("a node hands on writes of Deno KV although its new ca.pem canno
   // One of the two does not lead.
   for (const port of [ports[2], ports[5]]) {
     const url = `https://localhost:${port}/kv/atomic_write`;
-    const response = await fetch(url, { method: "POST", headers, body: SET_A, client });
+    const response = await fetch(url, { method: "POST", headers, body: bytesOf(SET_A), client });
     const text = await response.text();
     assertEquals(response.status, 200, text);
   }

@@ -14,13 +14,11 @@ import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { bytesOf, SET_A, WATCH_A } from "./door.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 
 const HOST = "127.0.0.1";
 const LIMIT_MS = 60_000;
-/** `["a"]` is set to "hello", and read, as Deno's client asks for it. */
-const SET_A = Uint8Array.fromHex("12160a03026100120d0a09ff0f220568656c6c6f10011801");
-const WATCH_A = Uint8Array.fromHex("0a050a03026100");
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_token-of-the-operator" };
 const WRITER: Token = { name: "shop", role: "write", token: "drafty_token-of-the-shop" };
@@ -124,13 +122,13 @@ testOnProcesses(
 
     // A node that does not lead hands a write on, and shows the same token there.
     for (const node of [1, 2, 3]) {
-      const status = async ({ token }: Token, call = "atomic_write", body = SET_A) => {
+      const status = async ({ token }: Token, call = "atomic_write", body = bytesOf(SET_A)) => {
         const response = await cluster.call(node, call, body, token);
         await response.body?.cancel();
         return response.status;
       };
       assertEquals([await status(WRITER), await status(READER), await status(PART)], [200, 403, 403]);
-      assertEquals(await status(PART, "watch", WATCH_A), 403);
+      assertEquals(await status(PART, "watch", bytesOf(WATCH_A)), 403);
       assertEquals(await status({ ...WRITER, token: "drafty_unknown" }), 401);
       assertEquals([await status(READER, "snapshot_read", new Uint8Array()), await status(ADMIN)], [
         200,
@@ -156,7 +154,7 @@ testOnProcesses("a token that is taken back ends what was begun with it", async 
   await using store = await connect({ servers: cluster.servers, token: READER.token, timeoutMs: LIMIT_MS });
   const next = store.watch({ keys: ["a"] })[Symbol.asyncIterator]().next();
   next.catch(() => {}); // it fails while the test waits for something else
-  const frames = await cluster.call(1, "watch", WATCH_A, READER.token);
+  const frames = await cluster.call(1, "watch", bytesOf(WATCH_A), READER.token);
   await cluster.allow(WRITER);
   await assertRejects(() => next, UnauthenticatedError);
   for await (const _frame of frames.body ?? []); // to its end

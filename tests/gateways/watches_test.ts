@@ -6,10 +6,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { NotDoneError } from "../../src/gateways/kv_connect/mod.ts";
-import { accessWith, bytesOf, Door, exchangeWith } from "./door.ts";
+import { accessWith, bytesOf, Door, exchangeWith, SET_A, WATCH_A } from "./door.ts";
 
-const WATCH_A = "0a05 0a03026100";
-const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
 const SET_B = "1216 0a03026200 120d 0a09ff0f220568656c6c6f 1001 1801";
 const PING = "00000000";
 

@@ -4,10 +4,9 @@ import { concat } from "@std/bytes";
 import { type Exchange, HttpListener, Refusal } from "../../src/gateways/http/mod.ts";
 import { Writers } from "../../src/gateways/kv_connect/writers.ts";
 import { HOST, testOnLoopback } from "../node/loopback.ts";
-import { bytesOf, DATABASE_ID, Door, ManualClock } from "./door.ts";
+import { bytesOf, DATABASE_ID, Door, ManualClock, SET_A } from "./door.ts";
 
 const IDLE_MS = 12_000;
-const SET_A = bytesOf("1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801");
 
 function setUp() {
   const clock = new ManualClock();
@@ -65,7 +64,9 @@ testOnLoopback("a write is not done if its connection was closed while Deno had 
   stack.defer(() => listener.close(() => {}));
   const client = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
   const head = "POST /kv/atomic_write HTTP/1.1\r\nHost: localhost\r\nauthorization: Bearer x\r\n" +
-    `x-denokv-version: 3\r\nx-denokv-database-id: ${DATABASE_ID}\r\ncontent-length: ${SET_A.length}\r\n\r\n`;
-  await client.write(concat([new TextEncoder().encode(head), SET_A]));
+    `x-denokv-version: 3\r\nx-denokv-database-id: ${DATABASE_ID}\r\ncontent-length: ${
+      bytesOf(SET_A).length
+    }\r\n\r\n`;
+  await client.write(concat([new TextEncoder().encode(head), bytesOf(SET_A)]));
   assertEquals((await answered.promise).headers.get("drafty-error-code"), "notDone");
 });

@@ -1,5 +1,5 @@
 import { assertEquals, assertMatch } from "@std/assert";
-import { pauseSync } from "../../src/cli/io.ts";
+import { pauseSync } from "../../src/cli/pause.ts";
 import { TroubleLog } from "../../src/node/trouble_log.ts";
 import { lineLog } from "../../src/platform/deno/line_log.ts";
 import { until } from "./loopback.ts";
