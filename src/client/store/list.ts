@@ -102,12 +102,12 @@ export class EntryList implements AsyncIterable<Entry> {
       // The version of the last page would be wrong: a watch after it would miss later changes to earlier pages. A
       // stale page may be older still.
       this.#version = Math.min(this.#version, version);
+      const lastKey = pairs.at(-1)?.key.slice(); // the reader may change its key
       yield pairs;
-      const last = pairs.at(-1);
       left -= pairs.length;
-      if (!hasMore || left <= 0 || last === undefined) return;
-      if (range.reverse) before = last.key;
-      else from = nextKey(last.key);
+      if (!hasMore || left <= 0 || lastKey === undefined) return;
+      if (range.reverse) before = lastKey;
+      else from = nextKey(lastKey);
     }
   }
 }
