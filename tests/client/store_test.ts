@@ -391,3 +391,20 @@ storeTest("a check for a version of zeros fails, and does not ask for an absent 
   const { ok } = await client.atomic().check("absent", "0".repeat(20)).set("absent", "x").commit();
   assertEquals(ok, false);
 });
+
+storeTest("a list goes on where it was, though the loop changes the keys that it gets", async (client) => {
+  for (const key of ["m1", "m2", "m3"]) await client.put(key, "");
+  for (const [reverse, letter] of [[false, "z"], [true, "a"]] as const) {
+    let count = 0;
+    for await (const { key } of client.list({ prefix: "m" }, { pageSize: 1, reverse })) {
+      key[0] = letter.charCodeAt(0);
+      count++;
+    }
+    assertEquals(count, 3);
+  }
+});
+
+storeTest("a snapshot of no range gives the present version", async (client) => {
+  const { version } = await client.put("colour", "green");
+  assertEquals(await client.snapshot([]), { version, ranges: [] });
+});

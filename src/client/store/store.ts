@@ -185,7 +185,7 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   /**
-   * Every change after a version, or from the moment at which the loop begins. The changes come in order and each comes
+   * Every change after a version, or from a moment after the loop has begun. The changes come in order and each comes
    * once, even when nodes fail. Fails with a `HistoryGoneError` if the nodes no longer keep the next change.
    */
   watch(watched: Watched = {}, { after, signal }: WatchOptions = {}): ChangeWatch {

@@ -34,8 +34,8 @@ export interface Change {
 /** Where a watch begins, and what ends it. */
 export interface WatchOptions {
   /**
-   * The watch tells the changes after this version: that of an entry, a list or a commit. By default it begins when the
-   * loop begins.
+   * The watch tells the changes after this version: that of an entry, a list or a commit. Without it, the loop first
+   * asks for the present version, and a write that is made meanwhile may not be told, even one of this client.
    */
   readonly after?: string | undefined;
   /** Ends the watch without an error. */
