@@ -21,8 +21,10 @@ export function hasMore(page: Page): boolean {
   return page.type === "SubscribeResponse" ? !page.isOver : page.more;
 }
 
-function saysNothing(page: Page): boolean {
-  return page.type === "SubscribeResponse" && !page.isOver && page.toldUpTo === 0 && page.news.length === 0;
+/** How far a page without news says that all is told. Undefined for any other page. */
+function quietUpTo(page: Page | undefined): number | undefined {
+  const isQuiet = page?.type === "SubscribeResponse" && !page.isOver && page.news.length === 0;
+  return isQuiet ? page.toldUpTo : undefined;
 }
 
 export class PageQueue {
@@ -51,7 +53,9 @@ export class PageQueue {
     this.#isBegun = true;
     if (this.#end !== undefined) return;
     // A machine that looks through much sends hundreds of these at once. No loop could take them faster.
-    if (this.#pages.length > 0 && saysNothing(page)) return;
+    if (this.#pages.length > 0 && quietUpTo(page) === 0) return;
+    // Nor must writes that do not concern it make a loop too slow.
+    if (quietUpTo(page) !== undefined && quietUpTo(this.#pages.at(-1)) !== undefined) this.#pages.pop();
     if (this.#pages.length >= this.#maxPages) {
       const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
         "take them faster, or subscribe again from where the loop has got to";

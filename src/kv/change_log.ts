@@ -77,6 +77,11 @@ export class ChangeLog {
     return this.#end;
   }
 
+  /** How many bytes were added in all. */
+  get addedBytes(): number {
+    return 4 * this.#end;
+  }
+
   /** Adds a change. Returns its position. */
   add(
     kind: number,

@@ -18,6 +18,9 @@ const MAX_PASSED = 2_000;
 /** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
 const KEY_BYTES = 192;
 const RANGE_BYTES = 384;
+/** Watchers are woken this often while the log of changes is filled once, but not more often than once for so many bytes each. */
+const WAKINGS = 4;
+const BYTES_PER_WAKING = 2_048;
 
 /** Receives the changes of one space. */
 export class SpaceChanges {
@@ -42,6 +45,7 @@ export class SpaceChanges {
     const place = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, pair);
     if (this.#generation !== this.#watches.generation) this.#findIndex();
     if (this.#index !== undefined) this.#index.touch(hash, pair, place);
+    this.#watches.maybeWakeAll();
   }
 
   /** A pair with an end is written over. If it has ended and was not removed yet, nobody has been told so. */
@@ -73,6 +77,8 @@ export class Watches {
   #log: ChangeLog;
   /** Counts how often a space got its first watcher or lost its last one. */
   #generation = 0;
+  /** How many bytes the log had taken in all when the watchers were last woken. */
+  #wokenAtBytes = 0;
 
   /**
    * @param maxBytes how many bytes of changes are kept
@@ -101,9 +107,21 @@ export class Watches {
     return new SpaceChanges(this, space);
   }
 
+  /**
+   * A watcher without news must still hear how far the store has got. Else writes to other keys would push its version
+   * out of the log, and it could not go on at another node.
+   */
+  maybeWakeAll(): void {
+    const grownBytes = this.#log.addedBytes - this.#wokenAtBytes;
+    if (grownBytes < this.#maxBytes / WAKINGS || grownBytes < this.#watchers.size * BYTES_PER_WAKING) return;
+    this.#wokenAtBytes = this.#log.addedBytes;
+    for (const watcher of this.#watchers) watcher.wake();
+  }
+
   /** The state comes from a snapshot, so the changes up to this version are unknown here. */
   restart(goneUpTo: number): void {
     this.#log = new ChangeLog(this.#maxBytes, goneUpTo);
+    this.#wokenAtBytes = 0;
     for (const watcher of this.#watchers) watcher.restart(goneUpTo);
   }
 
@@ -177,6 +195,10 @@ class StoreWatcher implements Watcher, Subscription {
     this.#upTo = place;
     if (this.#from >= 0 || this.#isOver) return;
     this.#from = place;
+    this.#changed();
+  }
+
+  wake(): void {
     this.#changed();
   }
 

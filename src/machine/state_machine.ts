@@ -132,7 +132,8 @@ export interface StateMachine {
 
   /**
    * Tells what happens from now on, as far as it answers the question. The machine calls `changed` from within `apply`
-   * or `restore` when there is news after there was none. `changed` does not call back. A machine need not have this.
+   * or `restore` when there is news after there was none. A call without news makes the node say how far it has got.
+   * `changed` does not call back. A machine need not have this.
    */
   subscribe?(question: Uint8Array, changed: () => void): Subscription;
 }

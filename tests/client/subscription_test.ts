@@ -50,6 +50,22 @@ newsTest("news are walked to their end", [told(1), told(2), told(3, true)], asyn
 const NOTHING: ClientResponse = { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news: [] };
 
 newsTest(
+  "responses that only tell how far the node has got do not make a loop too slow",
+  [told(1), ...Array.from({ length: 3_000 }, (_, i) => ({ ...NOTHING, toldUpTo: i + 2 })), {
+    ...NOTHING,
+    isOver: true,
+  }],
+  async (client) => {
+    let upTo = 0;
+    for await (const { toldUpTo } of client.subscribe("all")) {
+      await client.ping(); // its answer comes after all of them
+      upTo = Math.max(upTo, toldUpTo);
+    }
+    assertEquals(upTo, 3_001);
+  },
+);
+
+newsTest(
   "responses that say nothing do not make a loop too slow",
   [told(1), ...Array(3_000).fill(NOTHING), told(2, true)],
   async (client) => {

@@ -128,6 +128,18 @@ Deno.test("whoever subscribes is answered at once, then when something happens, 
   assertEquals([subscriptions.size, world.alarmCount], [0, 0]);
 });
 
+Deno.test("a quiet subscription hears how far the store has got, before writes to other keys push it out of the history", () => {
+  const world = new World();
+  const subscriptions = new Subscriptions(world.timers);
+  subscriptions.add("quiet", world.news(["x"]), () => {});
+  told(subscriptions);
+  const heard = Array.from({ length: 10 }, () => {
+    world.put("y", 100_000);
+    return told(subscriptions).length;
+  });
+  assertEquals(heard, [0, 0, 1, 0, 0, 1, 0, 0, 1, 0]);
+});
+
 Deno.test("who reads slowly is told in pieces, others in between, and in the end that too much has happened", () => {
   const world = new World();
   const subscriptions = new Subscriptions(world.timers);
