@@ -26,6 +26,10 @@ export function limitsOf(nowMs: number, timeoutMs: number, options: CallOptions)
   return { deadlineMs: nowMs + ms, timeoutMs: ms, signal };
 }
 
+export function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
+  return deadlineMs - timeoutMs;
+}
+
 /** The result of `call`, unless the signal is aborted first. `call` itself has checked the signal at its start. */
 export function unlessAborted<Result>(
   call: Promise<Result>,

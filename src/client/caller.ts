@@ -6,10 +6,10 @@
  */
 import type { ClientRequest } from "../../packraft/mod.ts";
 import { isFinal, isWrite, needsLeader } from "./answers.ts";
-import { type CallLimits, limitsOf } from "./call_limits.ts";
+import { beganMs, type CallLimits, limitsOf } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { RequestProgress } from "./decisions.ts";
-import { clientClosed, RequestError } from "./errors.ts";
+import { clientClosed, type ClientError, RequestError } from "./errors.ts";
 import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "./options.ts";
 import { isPage, type PageQueue } from "./page_queue.ts";
@@ -60,7 +60,7 @@ export class Caller {
   /** The limits of a call that begins now. */
   limits(options?: CallOptions): CallLimits {
     const { timeoutMs } = this.#options;
-    const nowMs = this.#shared.servers.turnMs;
+    const nowMs = this.#shared.servers.callMs();
     if (options) return limitsOf(nowMs, timeoutMs, options);
     const deadlineMs = nowMs + timeoutMs;
     if (this.#limits.deadlineMs !== deadlineMs) this.#limits = { deadlineMs, timeoutMs, signal: undefined };
@@ -98,6 +98,11 @@ export class Caller {
   throwIfOver({ signal }: CallLimits): void {
     signal?.throwIfAborted();
     if (this.#shared.servers.isClosed) throw clientClosed();
+  }
+
+  /** The error for a call whose time was up before it was sent. */
+  timedOutUnsent(limits: CallLimits): ClientError {
+    return this.#shared.troubles.timedOut(limits.timeoutMs, beganMs(limits), false);
   }
 
   /** The next request for the leader goes to this server first. */

@@ -145,15 +145,18 @@ export class DraftyClient {
   /**
    * Gives a command to the state machine that the cluster runs. Resolves when the command is committed and applied: to
    * the answer of the machine, and the index of the entry.
+   *
+   * A client has 1,024 writes under way at most, and the others wait. With `isUrgent` a command goes before those that
+   * wait: use it for a sign of life.
    */
   submit(
     command: Uint8Array | string,
-    options?: MachineCallOptions,
+    options?: MachineCallOptions & { readonly isUrgent?: boolean },
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
       const write = new Write(
         this.#writer,
-        submitTo(checkedMachine(options?.machine)),
+        submitTo(checkedMachine(options?.machine), options?.isUrgent),
         this.#caller.limits(options),
         resolve,
         reject,

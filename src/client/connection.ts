@@ -19,7 +19,7 @@ import {
   PacketReader,
 } from "../../packraft/mod.ts";
 import type { Attempt } from "./decisions.ts";
-import { ClientError } from "./errors.ts";
+import { ClientError, reasonOf } from "./errors.ts";
 import { Greeting, HELLO_ID, type MeantCluster } from "./greeting.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
@@ -190,6 +190,10 @@ export class Connection implements StreamEvents {
     if (waiting === undefined) return;
     this.#waiting.delete(waiting);
     waiting.settle({ kind: "answered", responses: [NO_MORE_NEWS] });
+    this.#endNews(subscription);
+  }
+
+  #endNews(subscription: string): void {
     this.ask({ type: "UnsubscribeRequest", subscription }, this.#stallMs, this.#platform.now(), () => {});
   }
 
@@ -370,6 +374,7 @@ export class Connection implements StreamEvents {
       const hasSpoken = this.#hasHeard && this.#heardMs + waiting.limitMs > waiting.expiresMs;
       const reason = `no answer in ${Math.round(waiting.limitMs)} ms`;
       waiting.settle(this.#unansweredOf(waiting, reason, hasSpoken ? "slowness" : "silence"));
+      if (waiting.onPage !== undefined) this.#endNews(waiting.transactionId); // the node may yet begin it
       // Requests with little time never wait long enough to show that the connection is dead.
       if (!hasSpoken) this.#probe(nowMs);
     }
@@ -437,10 +442,3 @@ const WITHOUT_BYTES: ReadonlySet<ClientResponse["type"]> = new Set([
   "RedirectResponse",
   "ErrorResponse",
 ]);
-
-/** "Connection refused (os error 111)" → "connection refused". */
-function reasonOf(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
-  return plain.charAt(0).toLowerCase() + plain.slice(1);
-}

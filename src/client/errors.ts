@@ -289,3 +289,10 @@ export class TooSlowError extends ClientError {
 export function clientClosed(): ClientClosedError {
   return new ClientClosedError("the client was closed");
 }
+
+/** "Connection refused (os error 111)" → "connection refused". */
+export function reasonOf(error: unknown): string {
+  const text = error instanceof Error ? error.message : String(error);
+  const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
+  return plain.charAt(0).toLowerCase() + plain.slice(1);
+}

@@ -6,7 +6,7 @@
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { attemptOf, isFinal, isWrite, needsLeader, readModeOf } from "./answers.ts";
-import type { CallLimits } from "./call_limits.ts";
+import { beganMs, type CallLimits } from "./call_limits.ts";
 import type { Outcome } from "./connection.ts";
 import { type Attempt, doesNotLead, isSilence, type RequestProgress } from "./decisions.ts";
 import { clientClosed, NoAnswerError, OutcomeUnknownError, RequestError } from "./errors.ts";
@@ -244,10 +244,6 @@ export class Pursuit {
       search.lost(server);
     }
   }
-}
-
-function beganMs({ deadlineMs, timeoutMs }: CallLimits): number {
-  return deadlineMs - timeoutMs;
 }
 
 /** The error when an answer breaks off after a part was handed out: another node cannot continue it. */

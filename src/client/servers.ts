@@ -11,6 +11,9 @@ import type { EventPlatform } from "./event_platform.ts";
 import type { Page, PageQueue } from "./page_queue.ts";
 import { nameOf, type ServerAddress } from "./platform.ts";
 
+/** After so long, a turn looks up the time anew. A call can lose as much of its limit. */
+const LONG_TURN_MS = 10;
+
 export interface ServersOptions {
   readonly servers: readonly ServerAddress[];
   readonly attemptTimeoutMs: number;
@@ -47,6 +50,14 @@ export class Servers {
       this.#turnMs = this.#options.platform.now();
       this.#options.platform.soon(this.#forgetTime);
     }
+    return this.#turnMs;
+  }
+
+  /** The time for a call that begins now. The program may have computed for seconds since its last call in this turn. */
+  callMs(): number {
+    if (this.#turnMs === undefined) return this.turnMs;
+    const nowMs = this.#options.platform.now();
+    if (nowMs - this.#turnMs > LONG_TURN_MS) this.#turnMs = nowMs;
     return this.#turnMs;
   }
 

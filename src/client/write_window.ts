@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { Fifo } from "../../packraft/mod.ts";
+import { type LineClock, type WaitingWrite, WriteLine } from "./write_line.ts";
 
 /** How far the newest write may be ahead of the last one that is over together with all before it. */
 const MAX_SPAN = 1_024;
@@ -20,10 +20,15 @@ export interface WriteSession {
   readonly answeredUpTo: number;
 }
 
+/** A write as its session sees it. Either `begin` or `expire` is called, once. */
+export interface SessionWrite extends WaitingWrite {
+  begin(session: WriteSession): void;
+}
+
 export class WriteWindow {
   readonly #clientId: Uint8Array;
   readonly #maxSpan: number;
-  readonly #queue = new Fifo<(session: WriteSession) => void>();
+  readonly #line: WriteLine<SessionWrite>;
   readonly #endedOutOfOrder = new Set<number>();
   #nextSequence = 1;
   #isStarting = false;
@@ -31,18 +36,16 @@ export class WriteWindow {
   #isKnownToCluster = false;
 
   /** @param maxSpan how many results of one client the cluster keeps */
-  constructor(clientId: Uint8Array, maxSpan = MAX_SPAN) {
+  constructor(clientId: Uint8Array, clock: LineClock, maxSpan = MAX_SPAN) {
+    this.#line = new WriteLine(clock);
     this.#clientId = clientId;
     this.#maxSpan = maxSpan;
   }
 
-  /**
-   * Calls `run` with the session fields of the next write: at once, or when there is room. The order of the calls is
-   * kept.
-   */
-  begin(run: (session: WriteSession) => void): void {
-    if (this.#hasRoom() && this.#queue.length === 0) run(this.#take());
-    else this.#queue.push(run);
+  /** Begins a write at once, or when there is room. The order of the calls is kept, but urgent writes go first. */
+  add(write: SessionWrite): void {
+    if (this.#hasRoom() && this.#line.isEmpty) write.begin(this.#take());
+    else this.#line.push(write);
   }
 
   /**
@@ -61,7 +64,7 @@ export class WriteWindow {
     // each of many such writes would overflow the stack.
     if (this.#isStarting) return;
     this.#isStarting = true;
-    while (this.#queue.length > 0 && this.#hasRoom()) this.#queue.shift()?.(this.#take());
+    while (!this.#line.isEmpty && this.#hasRoom()) this.#line.shift()?.begin(this.#take());
     this.#isStarting = false;
   }
 

@@ -18,10 +18,13 @@ import type { Caller } from "./caller.ts";
 import { SessionLostError } from "./errors.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { CallUser } from "./pursuit.ts";
-import { type WriteSession, WriteWindow } from "./write_window.ts";
+import type { LineClock } from "./write_line.ts";
+import { type SessionWrite, type WriteSession, WriteWindow } from "./write_window.ts";
 
 /** How one kind of write is asked for and answered. `subject` is its key or command. */
 export interface WriteKind<Result> {
+  /** Whether it goes before the writes that wait for room in the session. */
+  readonly isUrgent?: boolean;
   requestOf(
     session: WriteSession,
     subject: Uint8Array,
@@ -56,8 +59,12 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
   },
 };
 
-export function submitTo(machine: MachineField): WriteKind<{ result: Uint8Array; index: number }> {
+export function submitTo(
+  machine: MachineField,
+  isUrgent = false,
+): WriteKind<{ result: Uint8Array; index: number }> {
   return {
+    isUrgent,
     requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -75,27 +82,32 @@ export function submitTo(machine: MachineField): WriteKind<{ result: Uint8Array;
 
 const NO_VALUE = new Uint8Array();
 
+type WriterPlatform = LineClock & Pick<EventPlatform, "randomBytes">;
+
 /** What the writes of one client share. */
 export class Writer {
   readonly caller: Caller;
   readonly isIdChosen: boolean;
   window: WriteWindow;
-  readonly #chance: Pick<EventPlatform, "randomBytes">;
+  readonly #platform: WriterPlatform;
 
-  constructor(caller: Caller, clientId: Uint8Array | undefined, chance: Pick<EventPlatform, "randomBytes">) {
+  constructor(caller: Caller, clientId: Uint8Array | undefined, platform: WriterPlatform) {
     this.caller = caller;
     this.isIdChosen = clientId !== undefined;
-    this.#chance = chance;
-    this.window = new WriteWindow(new Uint8Array(clientId ?? chance.randomBytes(CLIENT_ID_BYTES)));
+    this.#platform = platform;
+    this.window = new WriteWindow(
+      new Uint8Array(clientId ?? platform.randomBytes(CLIENT_ID_BYTES)),
+      platform,
+    );
   }
 
   /** Later writes get a new client id. */
   beginSession(): void {
-    this.window = new WriteWindow(this.#chance.randomBytes(CLIENT_ID_BYTES));
+    this.window = new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);
   }
 }
 
-export class Write<Result> implements CallUser {
+export class Write<Result> implements SessionWrite, CallUser {
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
   readonly #limits: CallLimits;
@@ -122,14 +134,28 @@ export class Write<Result> implements CallUser {
     this.#window = writer.window;
   }
 
+  get deadlineMs(): number {
+    return this.#limits.deadlineMs;
+  }
+
+  get isUrgent(): boolean {
+    return this.#kind.isUrgent === true;
+  }
+
   /** Sends it as soon as the session has room. */
   send(subject: Uint8Array, value: Uint8Array = NO_VALUE): void {
     this.#subject = subject;
     this.#value = value;
-    this.#window.begin((session) => {
-      this.#sequence = session.sequence;
-      this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
-    });
+    this.#window.add(this);
+  }
+
+  begin(session: WriteSession): void {
+    this.#sequence = session.sequence;
+    this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
+  }
+
+  expire(): void {
+    this.#reject(this.#writer.caller.timedOutUnsent(this.#limits));
   }
 
   answered(responses: readonly ClientResponse[]): void {

@@ -53,6 +53,19 @@ lockTest("what was set with a lease goes with it", async (_cluster, client) => {
   await assertRejects(() => one.put("a", "x", { lease }), RefusedError, "the lease has ended");
 });
 
+lockTest("a lease is granted and renewed before the writes of its client that wait", async (cluster) => {
+  const time = new SocketTime();
+  await using one = await connect(cluster.addresses, { platform: time, attemptTimeoutMs: 60_000 });
+  const held = await one.lease({ ttlMs: 9_000 });
+  const submitted: number[] = [];
+  cluster.intercept = (request) =>
+    void (request.type === "SubmitRequest" && submitted.push(request.sequence));
+  const puts = Array.from({ length: 2_000 }, () => one.put("a", "", { timeoutMs: 60_000 }));
+  const granted = one.lease();
+  await Promise.all([time.pass(3_000), granted, ...puts]);
+  assertEquals([submitted, held.isAlive], [[1_026, 1_027], true]);
+});
+
 lockTest("a lease renews itself; one that cannot is lost before it has ended", async (cluster) => {
   const time = new SocketTime();
   const one = await connect(cluster.addresses, { platform: time });

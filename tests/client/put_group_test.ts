@@ -3,6 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { MAX_PUT_BYTES_AT_ONCE, MAX_PUTS_AT_ONCE } from "../../packraft/mod.ts";
 import {
   ClientClosedError,
+  denoPlatform,
   DraftyClient,
   ForbiddenError,
   OutcomeUnknownError,
@@ -30,6 +31,7 @@ function groupTest(sentence: string, run: (client: DraftyClient, server: FakeSer
         servers: [server.address],
         timeoutMs: 60_000,
         attemptTimeoutMs: 60_000,
+        platform: { ...denoPlatform(), now: () => 0 }, // a turn that takes long would end a group
       });
       await client.put("k", "v");
       server.requests.length = 0;

@@ -306,3 +306,47 @@ Deno.test("calls with time for two round trips find a distant leader, although t
   }
   assertEquals(ending.how, "answered");
 });
+
+Deno.test("a write that waits behind a thousand others keeps its own time limit, and is never sent", async () => {
+  const network = new SlowNetwork();
+  const keys = new Set<number>();
+  network.respond = (request) => void (request.type === "PutRequest" && keys.add(request.key.length));
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  for (let i = 0; i < 1_024; i++) network.endingOf(client.put("a", "", { timeoutMs: 900 }));
+  const patient = network.endingOf(client.put("bb", "", { timeoutMs: 2_000 }));
+  const endings = [300, 200].map((timeoutMs) => network.endingOf(client.put("ccc", "", { timeoutMs })));
+  await network.pass(1_500);
+  assertEquals(endings, [{ atMs: 300, how: "NoAnswerError" }, { atMs: 200, how: "NoAnswerError" }]);
+  assertEquals([patient, [...keys]], [{}, [1, 2]]);
+});
+
+Deno.test("a call has all its time, however long the program has computed since its last call", async () => {
+  const network = new SlowNetwork();
+  network.respond = ({ type }) => type === "GetRequest" ? NOT_FOUND : undefined;
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  network.endingOf(client.get("warm"));
+  await network.pass(100);
+  network.endingOf(client.get("before"));
+  network.nowMs += 6_000;
+  network.answerMs = () => 100;
+  const ending = network.endingOf(client.get("after"));
+  await network.pass(200);
+  assertEquals(ending.how, "answered");
+});
+
+Deno.test("a subscription whose first answer is late is ended at the node, which would keep it for ever", async () => {
+  const network = new SlowNetwork();
+  let endCount = 0;
+  network.respond = ({ type }) => {
+    if (type === "UnsubscribeRequest") endCount++;
+    return type === "SubscribeRequest" ? undefined : NOT_FOUND;
+  };
+  using client = new DraftyClient({ servers: servers(1), platform: network });
+  network.endingOf(client.get("a"));
+  await network.pass(1_100);
+  network.endingOf(Array.fromAsync(client.subscribe("query")));
+  await network.pass(500);
+  network.endingOf(client.get("a"));
+  await network.pass(600);
+  assertEquals(endCount, 1);
+});

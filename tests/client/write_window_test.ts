@@ -1,11 +1,16 @@
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, fail } from "@std/assert";
 import fc from "fast-check";
 import { NO_RESULT, Sessions } from "../../src/machine/mod.ts";
 import { type WriteSession, WriteWindow } from "../../src/client/write_window.ts";
+import { FakeTime } from "./fake_time.ts";
 
 /** Small, so that a few hundred steps come to the end of it often. */
 const MAX_SPAN_OF_TEST = 8;
 const CLIENT_ID = new Uint8Array(16).fill(7);
+
+function add(window: WriteWindow, begin: (session: WriteSession) => void): void {
+  window.add({ deadlineMs: 1_000, isUrgent: false, begin, expire: () => fail("no time has passed") });
+}
 
 function begun(window: WriteWindow): WriteSession {
   const [session] = beginning(window);
@@ -16,12 +21,12 @@ function begun(window: WriteWindow): WriteSession {
 /** Where the session of a write will be once there is room for it. */
 function beginning(window: WriteWindow): WriteSession[] {
   const sessions: WriteSession[] = [];
-  window.begin((session) => sessions.push(session));
+  add(window, (session) => sessions.push(session));
   return sessions;
 }
 
 Deno.test("WriteWindow numbers writes from 1 and says up to which all are answered", () => {
-  const window = new WriteWindow(CLIENT_ID);
+  const window = new WriteWindow(CLIENT_ID, new FakeTime());
   assertEquals(begun(window), { clientId: CLIENT_ID, sequence: 1, answeredUpTo: 0 });
   assertEquals(begun(window).sequence, 2);
   assertEquals(begun(window).sequence, 3);
@@ -34,7 +39,7 @@ Deno.test("WriteWindow numbers writes from 1 and says up to which all are answer
 });
 
 Deno.test("WriteWindow claims no answers before the cluster has acknowledged a write: it would be taken for forgotten", () => {
-  const window = new WriteWindow(CLIENT_ID);
+  const window = new WriteWindow(CLIENT_ID, new FakeTime());
   begun(window);
   window.end(1, false);
   assertEquals(begun(window), { clientId: CLIENT_ID, sequence: 2, answeredUpTo: 0 });
@@ -43,7 +48,7 @@ Deno.test("WriteWindow claims no answers before the cluster has acknowledged a w
 });
 
 Deno.test("WriteWindow never gets more than 1,024 ahead of the oldest write that is not over; the others wait in order", () => {
-  const window = new WriteWindow(CLIENT_ID);
+  const window = new WriteWindow(CLIENT_ID, new FakeTime());
   begun(window); // the straggler
   for (let sequence = 2; sequence <= 1_024; sequence++) {
     assertEquals(begun(window).sequence, sequence);
@@ -59,14 +64,14 @@ Deno.test("WriteWindow never gets more than 1,024 ahead of the oldest write that
 });
 
 Deno.test("WriteWindow begins what its end() lets begin in the order of the calls, even from within", () => {
-  const window = new WriteWindow(CLIENT_ID);
+  const window = new WriteWindow(CLIENT_ID, new FakeTime());
   for (let sequence = 1; sequence <= 1_024; sequence++) begun(window);
   const order: string[] = [];
-  window.begin(({ sequence }) => {
+  add(window, ({ sequence }) => {
     order.push(`first ${sequence}`);
-    window.begin(({ sequence }) => order.push(`third ${sequence}`));
+    add(window, ({ sequence }) => order.push(`third ${sequence}`));
   });
-  window.begin(({ sequence }) => order.push(`second ${sequence}`));
+  add(window, ({ sequence }) => order.push(`second ${sequence}`));
   for (let sequence = 1; sequence <= 3; sequence++) window.end(sequence, true);
   assertEquals(order, ["first 1025", "second 1026", "third 1027"]);
 });
@@ -81,7 +86,7 @@ Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be
   const limits = { maxClients: 4, maxResultsPerClient: MAX_SPAN_OF_TEST };
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: "max" }), (steps) => {
-      const window = new WriteWindow(CLIENT_ID, MAX_SPAN_OF_TEST);
+      const window = new WriteWindow(CLIENT_ID, new FakeTime(), MAX_SPAN_OF_TEST);
       const sessions = new Sessions(limits);
       const underWay: WriteSession[] = [];
       const indexes = new Map<number, number>();
@@ -97,7 +102,7 @@ Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be
       for (const { what, which, isAcknowledged } of steps) {
         const write = underWay[which % Math.max(1, underWay.length)];
         if (what === "begin") {
-          window.begin((session) => underWay.push(session));
+          add(window, (session) => underWay.push(session));
         } else if (write !== undefined) {
           if (what === "apply" || isAcknowledged) apply(write);
           if (what !== "end") continue;
@@ -111,11 +116,11 @@ Deno.test("WriteWindow keeps to what the cluster remembers: no write that may be
 });
 
 Deno.test("WriteWindow goes on however many writes end as soon as they begin", () => {
-  const window = new WriteWindow(CLIENT_ID, 1);
+  const window = new WriteWindow(CLIENT_ID, new FakeTime(), 1);
   begun(window);
   let count = 0;
   for (let i = 0; i < 100_000; i++) {
-    window.begin(({ sequence }) => {
+    add(window, ({ sequence }) => {
       count++;
       window.end(sequence, false);
     });

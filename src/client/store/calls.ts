@@ -112,7 +112,7 @@ export class StoreCalls {
   async command<Name extends Exclude<keyof StoreCommands, "delete">>(
     name: Name,
     fields: StoreCommands[Name],
-    options?: CallOptions,
+    options?: CallOptions & { readonly isUrgent?: boolean },
   ): Promise<WriteResult> {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;

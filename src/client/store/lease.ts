@@ -63,7 +63,7 @@ export class Lease implements AsyncDisposable {
     // Counted from before the request: the time of the lease begins when the cluster has it, which is before the answer
     // is here.
     const sinceMs = calls.platform.now();
-    const { version, result } = await calls.command("grantLease", { ttlMs }, options);
+    const { version, result } = await calls.command("grantLease", { ttlMs }, urgent(options));
     if (result.status !== "done") throw refusedBy(result);
     return new Lease(calls, version, ttlMs, sinceMs, isReliedOn);
   }
@@ -147,7 +147,7 @@ export class Lease implements AsyncDisposable {
 
   async #renewOnce(options: CallOptions): Promise<void> {
     const sinceMs = this.#calls.platform.now();
-    const { result } = await this.#calls.command("renewLease", { lease: this.id }, options);
+    const { result } = await this.#calls.command("renewLease", { lease: this.id }, urgent(options));
     if (result.status !== "done") throw refusedBy(result);
     this.#trustedUntilMs = Math.max(this.#trustedUntilMs, sinceMs + this.ttlMs * TRUSTED_PART);
     this.#setAlarm();
@@ -169,4 +169,9 @@ export class Lease implements AsyncDisposable {
     this.#over.abort();
     this.#lost.abort(new LeaseLostError(`the lease is lost, and what it held may be another's: ${why}`));
   }
+}
+
+/** Behind thousands of this program's other writes, the lease would end before its renewal has left. */
+function urgent(options: CallOptions): CallOptions & { readonly isUrgent: true } {
+  return { ...options, isUrgent: true };
 }
