@@ -13,6 +13,7 @@ import {
   type NodeOptions,
   requireOptions,
   type RunningNode,
+  withOwnMachine,
 } from "../node/mod.ts";
 import {
   followedAccess,
@@ -90,7 +91,8 @@ export async function startNodeWith(prepare: PrepareDoor, options: ServingOption
   requireDenoVersion();
   requireOptions("startNode", options);
   try {
-    return await startWithAccess(prepare, options, harmlessLog(options.log ?? lineLog()));
+    const log = harmlessLog(options.log ?? lineLog());
+    return await withOwnMachine(options, () => startWithAccess(prepare, options, log));
   } catch (error) {
     throw directoryErrorOf(error, options.dataDirectory);
   }

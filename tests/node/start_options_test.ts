@@ -139,3 +139,17 @@ for (const [what, log] of Object.entries(FAILING_LOGS)) {
     assertEquals(new TextDecoder().decode((await client.submit("2")).result), "2");
   });
 }
+
+testOnLoopback("two nodes cannot share one state machine, but one may have it after the other", async () => {
+  using first = rightOptions();
+  using other = rightOptions();
+  const second = { ...other, machine: first.machine } as ServingOptions;
+  await assertRejects(() => startNode({ ...first, node: 7 }), Error, "7");
+  const node = await startNode(first);
+  try {
+    await assertRejects(async () => (await startNode(second)).stop(), ConfigError, "node 1 uses already");
+  } finally {
+    await node.stop();
+  }
+  await (await startNode(second)).stop();
+});
