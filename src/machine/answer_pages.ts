@@ -14,7 +14,9 @@ import { shownKind } from "./errors.ts";
 export const MAX_SHORT_ANSWER_BYTES = 4 * 1024;
 /** About how many bytes of items one message carries: well under the longest frame. */
 const PAGE_BYTES = 256 * 1024;
-/** What an item takes beside its bytes, at most; so that a page has no more items than a message may have. */
+/** How many answers or pieces of news one message carries. Short ones take time too: 60,000 in one go cost a leader its term. */
+export const MAX_PAGE_ITEMS = 2_048;
+/** What an item takes beside its bytes, at most. */
 const ITEM_BYTES = 8;
 
 /**
@@ -56,7 +58,7 @@ export function* inPages<Item, Page>(paging: Paging<Item, Page>): Generator<Page
   const nextPage = (): Page => {
     source ??= paging.items()[Symbol.iterator]();
     const page: Item[] = [];
-    for (let pageBytes = 0; pageBytes <= PAGE_BYTES;) {
+    for (let pageBytes = 0; pageBytes <= PAGE_BYTES && page.length < MAX_PAGE_ITEMS;) {
       const { done, value } = source.next();
       more = done !== true;
       const bytes = more ? paging.bytesOf(value) : undefined;

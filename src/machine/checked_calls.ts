@@ -1,11 +1,11 @@
 /**
- * Two parts of the contract that types do not enforce. A node and `checkStateMachine` both go through here, so that the
+ * The parts of the contract that types do not enforce. A node and `checkStateMachine` both go through here, so that the
  * check passes nothing that a node refuses.
  *
  * @module
  */
 import { shownKind } from "./errors.ts";
-import type { LoggedTime, StateMachine } from "./state_machine.ts";
+import type { EntryPlace, LoggedTime, StateMachine } from "./state_machine.ts";
 
 /** When a machine next has something to do, if ever. Throws if that would make a leader log the time without end. */
 export function dueOf(machine: StateMachine): LoggedTime | undefined {
@@ -20,6 +20,14 @@ export function dueOf(machine: StateMachine): LoggedTime | undefined {
 
 function isTime(ms: unknown): boolean {
   return typeof ms === "number" && !Number.isNaN(ms);
+}
+
+/** Throws if the machine goes on later. A start applies the log without a pause, and would come to another state. */
+export function passTimeAtOnce(machine: StateMachine, place: EntryPlace): void {
+  const result: unknown = machine.passTime?.(place);
+  if (result instanceof Promise) {
+    throw new TypeError(`passTime() gave ${shownKind(result)}; do its work at once`);
+  }
 }
 
 /** Throws if the machine goes on restoring later: it would overwrite the commands in between. */

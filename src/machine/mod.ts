@@ -3,8 +3,8 @@
  *
  * @module
  */
-export { checkedLength, inPages, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
-export { dueOf, restoreAtOnce } from "./checked_calls.ts";
+export { checkedLength, inPages, MAX_PAGE_ITEMS, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./answer_pages.ts";
+export { dueOf, passTimeAtOnce, restoreAtOnce } from "./checked_calls.ts";
 export { digestOf } from "./digests.ts";
 export {
   MachineError,

@@ -21,7 +21,7 @@ import {
   type TimeStamp,
   timeStampIn,
 } from "../../packraft/mod.ts";
-import { dueOf, restoreAtOnce } from "./checked_calls.ts";
+import { dueOf, passTimeAtOnce, restoreAtOnce } from "./checked_calls.ts";
 import { digestOfData, mixed, scrambled } from "./digests.ts";
 import { MachineError, messageOf, OtherLevelsError, OutdatedProgramError, shownKind } from "./errors.ts";
 import { estimateOf } from "./estimates.ts";
@@ -222,7 +222,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const { due } = this;
     if (due === undefined || (timeMs < due.timeMs && elapsedMs < due.elapsedMs)) return;
     try {
-      this.machine.passTime?.({ index, timeMs, elapsedMs });
+      passTimeAtOnce(this.machine, { index, timeMs, elapsedMs });
     } catch (error) {
       throw this.#broken(`failed when time passed, at entry ${index}`, error);
     }

@@ -99,8 +99,8 @@ export interface StateMachine {
 
   /**
    * Time has gone on, and what was due has come. Time goes on with an entry, the first of a batch: its own command, if it
-   * has one, follows. If nobody writes, a leader logs an entry for this alone. It must be quick: do long work in
-   * slices, and leave `due` in the past to be called again with the next batch.
+   * has one, follows. If nobody writes, a leader logs an entry for this alone. It must be quick, and not async:
+   * do long work in slices, and leave `due` in the past to be called again with the next batch.
    */
   passTime?(place: EntryPlace): void;
 
@@ -131,9 +131,9 @@ export interface StateMachine {
   restore(pages: Iterable<Uint8Array>, lastApplied?: number): void;
 
   /**
-   * Tells what happens from now on, as far as it answers the question. The machine calls `changed` from within `apply`
-   * or `restore` when there is news after there was none. A call without news makes the node say how far it has got.
-   * `changed` does not call back. A machine need not have this.
+   * Tells what happens from now on, as far as it answers the question. The machine calls `changed` from within `apply`,
+   * `passTime` or `restore` when there is news after there was none. A call without news makes the node say how far it
+   * has got. `changed` does not call back. A machine need not have this.
    */
   subscribe?(question: Uint8Array, changed: () => void): Subscription;
 }

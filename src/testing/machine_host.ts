@@ -11,6 +11,7 @@ import {
   dueOf,
   type EntryPlace,
   NO_TIME,
+  passTimeAtOnce,
   restoreAtOnce,
   type StateMachine,
   type Subscription,
@@ -63,7 +64,7 @@ export class MachineHost {
     this.#goTo(this.#appliedCount + 1);
     const due = this.#place.elapsedMs === elapsedMs ? undefined : dueOf(this.#machine);
     if (due !== undefined && (due.timeMs <= this.#place.timeMs || due.elapsedMs <= this.#place.elapsedMs)) {
-      this.#machine.passTime?.({ ...this.#place });
+      passTimeAtOnce(this.#machine, { ...this.#place });
     }
   }
 

@@ -178,7 +178,7 @@ function badRestore(trial: Trial): string | undefined {
   const hint = "the pages are no array, and can be walked only once";
   if (!copy.restore(host.machine.capture(), half)) return `it did not take all pages (${hint})`;
   const difference = differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore()");
-  if (difference !== undefined) return `${difference} (${hint})`;
+  if (difference !== undefined) return `${difference} (does it restore all fields? And ${hint})`;
   const [own, copied] = [host, copy].map((one) => one.applyAll(commands.slice(half)).map(digestOf));
   if (own?.join() !== copied?.join()) return "after restore() the same commands had different results";
   return differenceOf(stateOf(host, trial), stateOf(copy, trial), "after restore() and the same commands");
@@ -333,7 +333,8 @@ function badSubscription({ make, commands, watched }: Trial): string | undefined
       const long = news.find(({ length }) => length > MAX_ANSWER_BYTES);
       if (long !== undefined) return `there was news of ${long.length} B; give at most 1 MiB`;
       if (news.length > 0 && !prompt.isCalled) {
-        return `there was news after ${shown(command)}, and changed() was not called`;
+        const orTime = "passTime" in prompt.host.machine ? ", or after passTime() before it" : "";
+        return `there was news after ${shown(command)}${orTime}, and changed() was not called`;
       }
     }
     late.host.applyAll(commands);

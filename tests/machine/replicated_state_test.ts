@@ -413,3 +413,11 @@ Deno.test("nothing is due if a machine says null, and a due that can never be do
   }
   assertThrows(() => dueOf(() => JSON.parse("")), MachineError, "failed to say what is due");
 });
+
+Deno.test("a machine that lets time pass later is broken: a start would apply the log without waiting for it", () => {
+  const state = stateAfter();
+  state.machine.due = { timeMs: 0, elapsedMs: 0 };
+  state.machine.passTime = () => Promise.reject(new Error("nobody waits for this"));
+  const entry = { ...entryOf(1, "a"), headers: encodeTimeStamp({ timeMs: 1, passedMs: 1 }) };
+  assertThrows(() => state.apply(entry), MachineError, "passTime() gave a promise");
+});

@@ -246,6 +246,16 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
+    /passTime\(\) gave a promise/,
+    "lets time pass later",
+    class extends Texts {
+      readonly due = { timeMs: Infinity, elapsedMs: 0 };
+      passTime(): Promise<void> {
+        return Promise.reject(new Error("nobody waits for this"));
+      }
+    },
+  ],
+  [
     /no time passTime\(\).*too late/,
     "fails when a day has passed",
     class extends Texts {
