@@ -318,8 +318,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
           break;
         }
         appendPacket(buffer, { family: "response", envelope: { transactionId }, message: value });
-        if ("more" in value && value.more) this.#shared.readers?.add(this);
+        if (!("more" in value && value.more)) continue;
+        this.#shared.readers?.add(this);
         if (isPause(value)) return budget.spend(PAUSE_BYTES);
+        if (!budget.hasRoomNow()) return; // a page of short answers takes time, and fills no buffer
       }
       // Not with nothing to write: only the end of a write brings this connection back here.
       if (buffer.length >= WRITE_BYTES || (buffer.length > 0 && !budget.hasRoomNow())) return;

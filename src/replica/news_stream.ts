@@ -11,6 +11,7 @@ import type { ClientResponse, ClientResponseOf } from "../../packraft/mod.ts";
 import {
   checkedLength,
   estimateOf,
+  MAX_PAGE_ITEMS,
   messageOf,
   type ReplicatedState,
   type StateMachine,
@@ -98,7 +99,7 @@ export class NewsStream {
     this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;
-    while (sizeBytes < RESPONSE_BYTES && !isDrained) {
+    while (sizeBytes < RESPONSE_BYTES && news.length < MAX_PAGE_ITEMS && !isDrained) {
       const next = this.#subscription.next();
       if (next === undefined) isDrained = true;
       else if (checkedLength(next, "it") === 0) break; // the machine has much to look through

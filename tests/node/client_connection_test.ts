@@ -1,12 +1,15 @@
 import { assertEquals } from "@std/assert";
+import { Counter } from "../../examples/counter/counter.ts";
 import { ByteWriter, type ClientResponse, PacketReader, STORE_QUESTIONS } from "../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
+import { ReplicatedState } from "../../src/machine/mod.ts";
 import { AnswerBuffers } from "../../src/node/answer_buffers.ts";
 import { ByteRoom } from "../../src/node/byte_room.ts";
 import { ClientConnection, type SharedWriting } from "../../src/node/client_connection.ts";
 import { TurnBudget } from "../../src/node/turn_budget.ts";
 import { NewsStream } from "../../src/replica/news_stream.ts";
+import { answersTo } from "../../src/replica/query_answers.ts";
 import { clientOn } from "./client_on.ts";
 import {
   countToEnd,
@@ -384,3 +387,35 @@ testOnLoopback("answers that are short and slow to make get a turn each, and all
   pair.near.close();
   assertEquals(pongsIn(await readToEnd(pair.far)), ["a: 0", "b: 1", "c: 2"]);
 });
+
+testOnLoopback(
+  "of many short answers and much short news, a turn makes only as many as it has time for",
+  async () => {
+    let madeCount = 0;
+    const next = () => madeCount++ < 100_000 ? Uint8Array.of(1) : undefined;
+    const machine = Object.assign(new Counter(), {
+      *query() {
+        for (let answer = next(); answer !== undefined; answer = next()) yield answer;
+      },
+      subscribe: () => ({ next, end() {} }),
+    });
+    const seen = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
+    const askings = [
+      (client: ClientConnection) => client.answer("a", answersTo(new Uint8Array(), machine, () => seen)),
+      (client: ClientConnection) =>
+        client.tell("b", new NewsStream(new ReplicatedState(machine), new Uint8Array()), () => {}, () => {}),
+    ];
+    for (const ask of askings) {
+      using pair = await SocketPair.open();
+      // Each takes two microseconds.
+      const budget = new TurnBudget(Infinity, { now: () => madeCount / 500, after: () => () => {} });
+      const client = connectionOn(pair, { budget });
+      madeCount = 0;
+      client.expectAnswer();
+      ask(client);
+      client.write();
+      client.close();
+      assertEquals(madeCount, 2_048);
+    }
+  },
+);
