@@ -13,7 +13,6 @@ import {
   type NodeOptions,
   requireOptions,
   type RunningNode,
-  withOwnMachine,
 } from "../node/mod.ts";
 import {
   followedAccess,
@@ -28,6 +27,7 @@ import type { ClusterConfig } from "../config/mod.ts";
 import { textOfFamilies } from "../metrics/mod.ts";
 import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./door.ts";
 import { type JoiningClient, membersToJoin } from "./joining.ts";
+import { withOwnMachine } from "./machine_use.ts";
 
 type MemberAddress = RunningNode["address"];
 

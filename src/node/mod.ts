@@ -24,4 +24,3 @@ export type { LocalConnection } from "./local_port.ts";
 export { harmlessLog } from "./harmless_log.ts";
 export { requireOptions } from "./option_checks.ts";
 export { directoryErrorOf } from "../storage/data_directory.ts";
-export { withOwnMachine } from "./machine_use.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { ConfigError } from "../config/errors.ts";
-import type { NodeOptions, RunningNode } from "./node_options.ts";
+import { ConfigError } from "../config/mod.ts";
+import type { NodeOptions, RunningNode } from "../node/mod.ts";
 
 /** The node of each machine that is in use. */
 const users = new WeakMap<object, number>();
