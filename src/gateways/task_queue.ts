@@ -5,16 +5,21 @@
  */
 export class TaskQueue {
   #free: number;
-  readonly #waiting: { readonly weight: number; readonly begin: () => void }[] = [];
+  readonly #waiting: { readonly weight: number; readonly isUrgent: boolean; readonly begin: () => void }[] =
+    [];
 
   constructor(maxWeight: number) {
     this.#free = maxWeight;
   }
 
-  /** @param weight at most the limit. A task without weight never waits */
-  async run<Result>(weight: number, task: () => Promise<Result>): Promise<Result> {
-    if (weight === 0 || (weight <= this.#free && this.#waiting.length === 0)) this.#free -= weight;
-    else await new Promise<void>((begin) => this.#waiting.push({ weight, begin }));
+  /**
+   * @param weight at most the limit. A task without weight never waits
+   * @param isUrgent whether it goes before those that are not
+   */
+  async run<Result>(weight: number, task: () => Promise<Result>, isUrgent = false): Promise<Result> {
+    const place = isUrgent ? this.#waiting.findLastIndex((one) => one.isUrgent) + 1 : this.#waiting.length;
+    if (weight === 0 || (weight <= this.#free && place === 0)) this.#free -= weight;
+    else await new Promise<void>((begin) => this.#waiting.splice(place, 0, { weight, isUrgent, begin }));
     try {
       return await task();
     } finally {

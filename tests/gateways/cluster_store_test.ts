@@ -37,6 +37,25 @@ Deno.test("reads that wait for their turn give up after 20 s, as the first ones 
   store.close();
 });
 
+Deno.test("a list that has little time left when its turn comes is not begun, and one that holds room goes first", async () => {
+  const time = new FakeTime();
+  const store = new ClusterStore({ host: "node", port: 1 }, time);
+  const whole = { ...LIST, ranges: [{ ...LIST.ranges[0], limit: 1_000 }] };
+  const ends: string[] = [];
+  const read = (name: string, isAgain = false) =>
+    store.read(whole, isAgain).catch(({ message }) => ends.push(`${name}: ${message}`));
+  void read("first");
+  await time.pass(1_000);
+  void read("plain");
+  void read("again", true);
+  while (time.now() < 22_000) await time.pass(250);
+  assertEquals(ends.slice(1), [
+    "again: waited 15 s behind other reads; nothing was done",
+    "plain: waited 15 s behind other reads; nothing was done",
+  ]);
+  store.close();
+});
+
 Deno.test("a connection gets no more watches than the limits of the node let it have", async () => {
   for (const lowered of [{ subscriptions: 2 }, { requestsInFlight: 3 }]) {
     const time = new FakeTime();

@@ -219,3 +219,18 @@ Deno.test("those who wait are refused when the node stops", async () => {
   assert(waiting.result instanceof Refusal && waiting.result.status === 503);
   assertEquals(room.clock.timerCount, 0);
 });
+
+Deno.test("whoever makes an answer is told whether room is held for it", async () => {
+  const room = new Room();
+  const [first] = await room.fill();
+  const told: boolean[] = [];
+  const made = room.answers.make(new Line(), SHORT_BYTES, (isAgain) => {
+    told.push(isAgain);
+    return Promise.resolve(new Uint8Array(SHARE_BYTES));
+  });
+  await settled();
+  assertInstanceOf(first.result, OwedAnswer);
+  first.result.settle();
+  await made;
+  assertEquals(told, [false, true]);
+});

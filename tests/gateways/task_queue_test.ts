@@ -37,3 +37,14 @@ Deno.test("light tasks do not pass a heavy one that waits, and one without weigh
   await Promise.all(all);
   assertEquals(begun, ["first", "weightless", "heavy", "light"]);
 });
+
+Deno.test("urgent tasks go before those that wait, in their own order", async () => {
+  const queue = new TaskQueue(1);
+  const begun: string[] = [];
+  await Promise.all(
+    ["first", "plain", "urgent 1", "urgent 2"].map((name) =>
+      queue.run(1, () => Promise.resolve(begun.push(name)), name.startsWith("urgent"))
+    ),
+  );
+  assertEquals(begun, ["first", "urgent 1", "urgent 2", "plain"]);
+});

@@ -33,6 +33,8 @@ import { TaskQueue } from "../task_queue.ts";
  */
 const SHORT_READ_ENTRIES = 500;
 const LIST_ENTRIES = 1_000;
+/** A read that began later would run out of time. In a long line all would, and the node would work for nobody. */
+const MAX_IN_LINE_MS = 15_000;
 
 /** A connection for watches, and the number of watches on it. */
 interface WatchConnection {
@@ -83,8 +85,8 @@ export class ClusterStore implements ConnectStore {
     this.#joinedReads = new JoinedReads((read) => this.#readQueued(this.#shortReads, read));
   }
 
-  read(read: Read) {
-    if (entriesOf(read) > MAX_RANGES) return this.#readQueued(this.#lists, read);
+  read(read: Read, isAgain = false) {
+    if (entriesOf(read) > MAX_RANGES) return this.#readQueued(this.#lists, read, isAgain);
     return this.#reads.run(() => this.#joinedReads.read(read));
   }
 
@@ -124,13 +126,13 @@ export class ClusterStore implements ConnectStore {
   }
 
   /** The time in line counts. Those in front have less left, so none waits there beyond its own time. */
-  async #readQueued(queue: TaskQueue, read: Read) {
+  async #readQueued(queue: TaskQueue, read: Read, isAgain = false) {
     const deadlineMs = this.#platform.now() + PATIENCE_MS;
     const { ranges } = await queue.run(entriesOf(read), () => {
       const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());
-      if (timeoutMs > 0) return told(this.#calls.read(read, { timeoutMs }));
-      throw new NotDoneError(`waited ${PATIENCE_MS / 1_000} s behind other reads; nothing was done`);
-    });
+      if (timeoutMs >= PATIENCE_MS - MAX_IN_LINE_MS) return told(this.#calls.read(read, { timeoutMs }));
+      throw new NotDoneError(`waited ${MAX_IN_LINE_MS / 1_000} s behind other reads; nothing was done`);
+    }, isAgain);
     return ranges;
   }
 

@@ -132,7 +132,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   async countedAnswer(
     { line, whenSent }: Exchange,
     headers: HeadersInit,
-    make: () => Promise<Uint8Array<ArrayBuffer>>,
+    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response> {
     const answer = await this.#answers.make(line, SHORT_ANSWER_BYTES, make);
     if (!(answer instanceof OwedAnswer)) return new Response(answer, { headers });
@@ -193,7 +193,10 @@ export class KvConnectGateway implements Databases, AnswerCounter {
         return Response.json(metadataFor(body, { databaseId, endpoint, token: ownTokenIn(request), clock }));
       }
       case "snapshot_read":
-        return await this.#answerToRead(exchange, () => answerRead(store, identity, space, body));
+        return await this.#answerToRead(
+          exchange,
+          (isAgain) => answerRead(store, identity, space, body, isAgain),
+        );
       case "atomic_write": {
         const answer = await this.#writers.whileWriting(
           line,
@@ -208,7 +211,10 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     }
   }
 
-  #answerToRead(exchange: Exchange, make: () => Promise<Uint8Array<ArrayBuffer>>): Promise<Response> {
+  #answerToRead(
+    exchange: Exchange,
+    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
+  ): Promise<Response> {
     const giveBack = this.#reads.take(exchange.line);
     if (giveBack === undefined) {
       throw new Refusal(

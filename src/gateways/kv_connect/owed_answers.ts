@@ -112,9 +112,13 @@ export class OwedAnswers {
    * Makes an answer, once or twice. Resolves to its bytes if it has up to `shortBytes`; else the caller must settle it.
    * Rejects with a {@linkcode Refusal} if no room comes.
    */
-  make(line: ClientLine, shortBytes: number, make: () => Promise<Bytes>): Promise<Bytes | OwedAnswer> {
+  make(
+    line: ClientLine,
+    shortBytes: number,
+    make: (isAgain: boolean) => Promise<Bytes>,
+  ): Promise<Bytes | OwedAnswer> {
     // Not `await`: a suspended function would keep the bytes that are to be thrown away.
-    return make().then((bytes) => {
+    return make(false).then((bytes) => {
       if (bytes.length <= shortBytes) return bytes;
       if (this.#hasRoom(line, bytes.length)) return this.#add(line, bytes.length, bytes);
       return this.#makeAgain(line, bytes.length, shortBytes, make);
@@ -132,14 +136,14 @@ export class OwedAnswers {
     line: ClientLine,
     byteCount: number,
     shortBytes: number,
-    make: () => Promise<Bytes>,
+    make: (isAgain: boolean) => Promise<Bytes>,
   ): Promise<Bytes | OwedAnswer> {
     const reserved = await new Promise<OwedAnswer>((resolve, reject) => {
       this.#waiting.add({ line, byteCount, waitedMs: 0, resolve, reject });
       this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
     });
     try {
-      const bytes = await make();
+      const bytes = await make(true);
       return bytes.length <= shortBytes ? bytes : this.#add(line, bytes.length, bytes);
     } finally {
       reserved.settle();

@@ -22,12 +22,16 @@ export async function answerRead(
   identity: Identity,
   space: string,
   body: Uint8Array,
+  isAgain: boolean,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ranges } = checkRead(readMessageOf(body) ?? decodedRead(body));
   // A request without ranges does not wait for the store.
   if (ranges.length === 0) return readOutputOf([]);
   return readOutputOf(
-    await store.read({ space, ranges: ranges.map((range) => rangeOf(inScope(range, identity, space))) }),
+    await store.read(
+      { space, ranges: ranges.map((range) => rangeOf(inScope(range, identity, space))) },
+      isAgain,
+    ),
   );
 }
 

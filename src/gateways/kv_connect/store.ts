@@ -13,8 +13,13 @@ import type { Atomic, AtomicResult, Read, StoredPair } from "../../../packraft/m
 export const PATIENCE_MS = 20_000;
 
 export interface ConnectStore {
-  /** A linearizable read. Resolves to the pairs of each range; all together may take 70 MB. */
-  read(read: Read): Promise<readonly { readonly pairs: readonly StoredPair[] }[]>;
+  /**
+   * A linearizable read. Resolves to the pairs of each range; all together may take 70 MB.
+   *
+   * @param isAgain whether room is held for its answer. It then goes before other lists: their answers would be thrown
+   * away for lack of that room.
+   */
+  read(read: Read, isAgain?: boolean): Promise<readonly { readonly pairs: readonly StoredPair[] }[]>;
   /** Does the operation once, or not at all. Resolves to its result and its version. */
   write(atomic: Atomic): Promise<{ readonly version: number; readonly result: AtomicResult }>;
   /**
