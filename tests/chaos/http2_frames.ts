@@ -5,7 +5,7 @@
  */
 import { concat } from "@std/bytes";
 
-const [DATA, HEADERS, RST_STREAM, SETTINGS, PING] = [0, 1, 3, 4, 6];
+const [DATA, HEADERS, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE] = [0, 1, 3, 4, 6, 8];
 const [END_STREAM, END_HEADERS] = [1, 4];
 const CANCEL = 8;
 const INITIAL_WINDOW_SIZE = 4;
@@ -59,6 +59,18 @@ export function requestFrames(
 /** Takes back the request with this number. */
 export function resetFrame(number: number): Uint8Array {
   return frame(RST_STREAM, 0, streamOf(number), Uint8Array.of(0, 0, 0, CANCEL));
+}
+
+/** Gives room to the request with this number; without one, to the connection. */
+export function windowFrame(byteCount: number, number?: number): Uint8Array {
+  const increment = new DataView(new ArrayBuffer(4));
+  increment.setUint32(0, byteCount);
+  return frame(
+    WINDOW_UPDATE,
+    0,
+    number === undefined ? 0 : streamOf(number),
+    new Uint8Array(increment.buffer),
+  );
 }
 
 /** Up to 126 bytes after their length, as protobuf and HTTP/2 both write them. */

@@ -12,10 +12,10 @@ import { HttpListener } from "../../src/gateways/http/mod.ts";
 import { KvConnectGateway, systemClock } from "../../src/gateways/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DATABASE_ID } from "./door.ts";
-import { suiteInDeno } from "./kv_clients.ts";
+import { fileOf, runInDeno, suiteInDeno } from "./kv_clients.ts";
 import { MachineStore } from "./machine_store.ts";
 
-testOnProcesses("a program sees no difference between Deno's own database and drafty", async () => {
+function database(): { readonly url: string } & AsyncDisposable {
   const store = new MachineStore();
   const gateway = new KvConnectGateway({
     storeFor: () => store,
@@ -26,13 +26,19 @@ testOnProcesses("a program sees no difference between Deno's own database and dr
     clock: systemClock,
   });
   const listener = new HttpListener(gateway, { hostname: "127.0.0.1", port: 0 });
-  try {
-    const [expected, steps] = await Promise.all([
-      suiteInDeno(":memory:"),
-      suiteInDeno(`http://127.0.0.1:${listener.port}`),
-    ]);
-    assertEquals(steps, expected);
-  } finally {
-    await listener.close(() => {});
-  }
+  return { url: `http://127.0.0.1:${listener.port}`, [Symbol.asyncDispose]: () => listener.close(() => {}) };
+}
+
+testOnProcesses("a program sees no difference between Deno's own database and drafty", async () => {
+  await using drafty = database();
+  const [expected, steps] = await Promise.all([suiteInDeno(":memory:"), suiteInDeno(drafty.url)]);
+  assertEquals(steps, expected);
 });
+
+testOnProcesses(
+  "a program gets the answers to its writes while its watches are megabytes behind",
+  async () => {
+    await using drafty = database();
+    assertEquals(await runInDeno(fileOf("kv_behind.js"), drafty.url), "caught up\n");
+  },
+);

@@ -21,6 +21,7 @@ class Line implements ClientLine, Outflow {
   isWriting = false;
   isClosed = false;
   takenBytes = 0;
+  spareBytes = Infinity;
   onTaken: (() => void) | undefined;
   /** The names of the watches that were woken. */
   readonly woken: string[] = [];
@@ -160,4 +161,23 @@ Deno.test("nobody is closed because the store is slow to give the frames", () =>
   for (const watch of watches) watch.close();
   clock.pass(TIMEOUT_MS);
   assertEquals([line.isClosed, clock.timerCount], [false, 0]);
+});
+
+Deno.test("frames leave the reserve of a client's window free, and nobody is closed for a watch that waits for that", () => {
+  const clock = new ManualClock();
+  const room = roomOf(100, clock);
+  const [line, stalled] = [new Line(room), new Line(room)];
+  stalled.sent(2 * FRAME);
+  line.spareBytes = 2 * FRAME;
+  const watches = ["a", "b", "c"].map((name) => line.watch(name));
+  assertEquals(watches.map((watch) => watch.mayMake()), [true, true, false]);
+  line.spareBytes = 0;
+  for (const watch of watches.slice(0, 2)) watch.handOver(FRAME);
+  line.woken.length = 0;
+  line.take(2 * FRAME);
+  for (let i = 0; i < 3; i++) clock.pass(TIMEOUT_MS);
+  assertEquals([line.woken, line.isClosed, stalled.isClosed], [[], false, false]);
+  line.spareBytes = 1;
+  line.take(0);
+  assertEquals(line.woken, ["c"]);
 });

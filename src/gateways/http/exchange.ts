@@ -8,7 +8,9 @@
 export interface Outflow {
   /** How much has left of the bodies that have not ended. */
   readonly takenBytes: number;
-  /** Is called when that may have changed. */
+  /** How much more the client has room for, beyond a reserve for short answers. It may be negative. */
+  readonly spareBytes: number;
+  /** Is called when these may have changed. */
   onTaken: (() => void) | undefined;
 }
 
@@ -42,6 +44,6 @@ export interface AnswerCounter {
   countedAnswer(
     exchange: Exchange,
     headers: HeadersInit,
-    make: () => Promise<Uint8Array<ArrayBuffer>>,
+    make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response>;
 }

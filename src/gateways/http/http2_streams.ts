@@ -1,6 +1,6 @@
 /**
  * Follows the frames of a connection of HTTP/2, to know which requests Deno's server still holds. That server does not
- * tell. Only the heads of the frames are read, and nothing is changed or checked: that is the server's work.
+ * tell. Only heads and window updates are read, and nothing is changed or checked: that is the server's work.
  *
  * @module
  */
@@ -8,7 +8,9 @@ import type { Outflow } from "./exchange.ts";
 
 const PREFACE = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 const HEAD_BYTES = 9;
-const [DATA, HEADERS, RST_STREAM] = [0, 1, 3];
+/** What a WINDOW_UPDATE has after its head. */
+const INCREMENT_BYTES = 4;
+const [DATA, HEADERS, RST_STREAM, WINDOW_UPDATE] = [0, 1, 3, 8];
 const [END_STREAM, PADDED] = [1, 8];
 /** What Deno takes for a frame beside its data. No client cuts a body into frames that are shorter than this. */
 const FRAME_BYTES = 256;
@@ -19,12 +21,19 @@ const FRAME_BYTES = 256;
  */
 const RESETS_AT_ONCE = 8;
 
+/** How much a server may send on a new connection (RFC 9113, 6.9.2). */
+const FIRST_WINDOW_BYTES = 65_535;
+/** What watches leave free of the client's window. Deno's client has one of 5 MiB. */
+const RESERVE_BYTES = 192 * 1024;
+/** A narrower window has no reserve. What Deno holds for one paused watch would seem to fill it. */
+const WIDE_WINDOW_BYTES = 4 * 1024 * 1024;
+
 /** `after` is where the head ends in the bytes that are being read. */
 type OnFrame = (type: number, flags: number, stream: number, length: number, after: number) => void;
 
 /** Finds the heads of the frames in one direction. */
 class FrameHeads {
-  readonly #head = new DataView(new ArrayBuffer(HEAD_BYTES));
+  readonly #head = new DataView(new ArrayBuffer(HEAD_BYTES + INCREMENT_BYTES));
   readonly #onFrame: OnFrame;
   #headBytes = 0;
   #skippedBytes = 0;
@@ -33,16 +42,23 @@ class FrameHeads {
     this.#onFrame = onFrame;
   }
 
+  /** What the WINDOW_UPDATE that is being told adds. */
+  get increment(): number {
+    return this.#head.getUint32(HEAD_BYTES) & 0x7fff_ffff;
+  }
+
   read(bytes: Uint8Array, from = 0): void {
     const head = this.#head;
     let at = from + this.#skippedBytes;
     while (at < bytes.length) {
       head.setUint8(this.#headBytes++, bytes[at++] ?? 0);
       if (this.#headBytes < HEAD_BYTES) continue;
+      const [length, type] = [head.getUint32(0) >>> 8, head.getUint8(3)];
+      const readBytes = type === WINDOW_UPDATE && length === INCREMENT_BYTES ? length : 0;
+      if (this.#headBytes < HEAD_BYTES + readBytes) continue;
       this.#headBytes = 0;
-      const length = head.getUint32(0) >>> 8;
-      this.#onFrame(head.getUint8(3), head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length, at);
-      at += length;
+      this.#onFrame(type, head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length, at);
+      at += length - readBytes;
     }
     this.#skippedBytes = at - bytes.length;
   }
@@ -62,6 +78,9 @@ export class Http2Streams implements Outflow {
   #surplusBytes = 0;
   #resetCount = 0;
   #stops: number[] | undefined;
+  /** How much the server may still send on the connection. */
+  #windowBytes = FIRST_WINDOW_BYTES;
+  #isWide = false;
 
   get isHttp2(): boolean {
     return this.#prefaceBytes === PREFACE.length;
@@ -78,6 +97,10 @@ export class Http2Streams implements Outflow {
     return this.#surplusBytes + this.#open.size * FRAME_BYTES;
   }
 
+  get spareBytes(): number {
+    return this.#isWide ? this.#windowBytes - RESERVE_BYTES : Infinity;
+  }
+
   /** Returns the offsets in these bytes at which the server has to read, if there are any. */
   came(bytes: Uint8Array): readonly number[] | undefined {
     let at = 0;
@@ -85,7 +108,9 @@ export class Http2Streams implements Outflow {
       this.#prefaceBytes = bytes[at++] === PREFACE[this.#prefaceBytes] ? this.#prefaceBytes + 1 : -1;
     }
     this.#stops = undefined;
+    const windowBytes = this.#windowBytes;
     if (this.isHttp2) this.#in.read(bytes, at);
+    if (this.#windowBytes > windowBytes) this.onTaken?.();
     return this.#stops;
   }
 
@@ -96,6 +121,10 @@ export class Http2Streams implements Outflow {
   }
 
   #fromClient(type: number, flags: number, id: number, length: number, after: number): void {
+    if (type === WINDOW_UPDATE && id === 0 && length === INCREMENT_BYTES) {
+      this.#windowBytes += this.#in.increment;
+      this.#isWide ||= this.#windowBytes >= WIDE_WINDOW_BYTES;
+    }
     if (type === RST_STREAM) {
       const isEarly = this.#open.get(id)?.isAnswered === false;
       if (isEarly && ++this.#resetCount % RESETS_AT_ONCE === 0) (this.#stops ??= []).push(after);
@@ -114,6 +143,7 @@ export class Http2Streams implements Outflow {
   }
 
   #fromServer(type: number, flags: number, id: number, length: number): void {
+    if (type === DATA) this.#windowBytes -= length;
     if (type === RST_STREAM || (type <= HEADERS && (flags & END_STREAM) !== 0)) return this.#end(id);
     const stream = this.#open.get(id);
     if (stream === undefined) return;

@@ -10,6 +10,9 @@
  * But one watch that is not read then stops the others on its connection. So if a watch waits in vain, the stalled
  * connections that hold most are closed. Their clients begin their watches anew when they read on.
  *
+ * A client also has a limit, the window of its connection. Frames leave a reserve of it free. Else a loop that writes
+ * between two frames would wait for ever: its answer would stand behind frames that it reads only afterwards.
+ *
  * @module
  */
 import type { ClientLine, Outflow } from "../http/mod.ts";
@@ -66,7 +69,7 @@ export class FrameRoom {
   readonly limitBytes: number;
   readonly #options: FrameRoomOptions;
   readonly #accounts = new WeakMap<ClientLine, Account>();
-  /** The accounts that count, and those in which a watch waits, in the order of their turns. */
+  /** The accounts that count, and those in which a watch waits for room, in the order of their turns. */
   readonly #holding = new Set<Account>();
   readonly #waiting = new Set<Account>();
   #bytes = 0;
@@ -97,10 +100,8 @@ export class FrameRoom {
       mayMake: () => {
         if (account.making.has(watch)) return true;
         account.waiting.add(watch);
-        this.#waiting.add(account);
         this.#changed(account);
         if (account.making.has(watch)) return true;
-        this.#sweepLater();
         return false;
       },
       handOver,
@@ -140,13 +141,20 @@ export class FrameRoom {
 
   #changed(account: Account): void {
     this.#count(account);
-    if (account.waiting.size === 0) this.#waiting.delete(account);
-    else if (account.countedBytes < SHORT_FRAME_BYTES) this.#letOneIn(account);
+    this.#lineUp(account);
+    if (this.#waiting.has(account) && account.countedBytes < SHORT_FRAME_BYTES) this.#letOneIn(account);
     // One of each connection in turn. Else one that never reads would take all room that becomes free.
     for (const next of this.#waiting) {
-      if (this.#isFull) return;
+      if (this.#isFull) return this.#sweepLater();
       this.#letOneIn(next);
     }
+  }
+
+  /** One that waits for its own client does not wait for room, and nobody is closed for it. */
+  #lineUp(account: Account): void {
+    if (account.waiting.size > 0 && account.countedBytes < account.outflow.spareBytes) {
+      this.#waiting.add(account);
+    } else this.#waiting.delete(account);
   }
 
   #count(account: Account): void {
@@ -165,7 +173,7 @@ export class FrameRoom {
     account.hasMoved = true;
     this.#count(account);
     this.#waiting.delete(account);
-    if (account.waiting.size > 0) this.#waiting.add(account);
+    this.#lineUp(account);
     watch.wake();
   }
 
