@@ -41,11 +41,15 @@ export class WriteLine<Write extends WaitingWrite> {
     if (write.deadlineMs + MIN_SWEEP_MS < this.#sweepMs) this.#sweepAt(write.deadlineMs);
   }
 
-  /** Takes out the write whose turn it is. */
-  shift(): Write | undefined {
-    const write = this.#urgent.shift() ?? this.#others.shift();
+  /** The write whose turn it is. */
+  get first(): Write | undefined {
+    return this.#urgent.first ?? this.#others.first;
+  }
+
+  /** Takes that one out. */
+  shift(): void {
+    (this.#urgent.length > 0 ? this.#urgent : this.#others).shift();
     if (this.isEmpty) this.#stopSweeping(); // the timer would keep the program running
-    return write;
   }
 
   #sweepAt(dueMs: number): void {

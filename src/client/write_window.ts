@@ -12,6 +12,8 @@ import { type LineClock, type WaitingWrite, WriteLine } from "./write_line.ts";
 
 /** How far the newest write may be ahead of the last one that is over together with all before it. */
 const MAX_SPAN = 1_024;
+/** Only urgent writes begin while so much is under way. Behind a thousand long values, a renewal would come too late. */
+const MAX_BYTES = 16 * 1024 * 1024;
 
 /** The fields with which a write takes effect once, however often it is sent. */
 export interface WriteSession {
@@ -22,6 +24,7 @@ export interface WriteSession {
 
 /** A write as its session sees it. Either `begin` or `expire` is called, once. */
 export interface SessionWrite extends WaitingWrite {
+  readonly sizeBytes: number;
   begin(session: WriteSession): void;
 }
 
@@ -31,6 +34,7 @@ export class WriteWindow {
   readonly #line: WriteLine<SessionWrite>;
   readonly #endedOutOfOrder = new Set<number>();
   #nextSequence = 1;
+  #bytesUnderWay = 0;
   #isStarting = false;
   #endedUpTo = 0;
   #isKnownToCluster = false;
@@ -44,35 +48,47 @@ export class WriteWindow {
 
   /** Begins a write at once, or when there is room. The order of the calls is kept, but urgent writes go first. */
   add(write: SessionWrite): void {
-    if (this.#hasRoom() && this.#line.isEmpty) write.begin(this.#take());
-    else this.#line.push(write);
+    if (this.#line.isEmpty && this.#hasRoomFor(write)) return write.begin(this.#take(write));
+    this.#line.push(write);
+    this.#beginWaiting();
   }
 
   /**
    * Says that a write is over: its caller will not send it again.
    *
    * @param isAcknowledged whether the cluster answered that the write was done
+   * @param sizeBytes what it had when it began
    */
-  end(sequence: number, isAcknowledged: boolean): void {
+  end(sequence: number, isAcknowledged: boolean, sizeBytes = 0): void {
+    this.#bytesUnderWay -= sizeBytes;
     this.#isKnownToCluster ||= isAcknowledged;
     if (sequence === this.#endedUpTo + 1) this.#endedUpTo = sequence;
     else this.#endedOutOfOrder.add(sequence);
     while (this.#endedOutOfOrder.size > 0 && this.#endedOutOfOrder.delete(this.#endedUpTo + 1)) {
       this.#endedUpTo++;
     }
+    this.#beginWaiting();
+  }
+
+  #beginWaiting(): void {
     // A write that ends as soon as it begins calls this again. The loop that began it then goes on: a deeper call for
     // each of many such writes would overflow the stack.
     if (this.#isStarting) return;
     this.#isStarting = true;
-    while (!this.#line.isEmpty && this.#hasRoom()) this.#line.shift()?.begin(this.#take());
+    for (let next = this.#line.first; next && this.#hasRoomFor(next); next = this.#line.first) {
+      this.#line.shift();
+      next.begin(this.#take(next));
+    }
     this.#isStarting = false;
   }
 
-  #hasRoom(): boolean {
-    return this.#nextSequence - this.#endedUpTo <= this.#maxSpan;
+  #hasRoomFor(write: SessionWrite): boolean {
+    return this.#nextSequence - this.#endedUpTo <= this.#maxSpan &&
+      (this.#bytesUnderWay < MAX_BYTES || write.isUrgent);
   }
 
-  #take(): WriteSession {
+  #take({ sizeBytes }: SessionWrite): WriteSession {
+    this.#bytesUnderWay += sizeBytes;
     return {
       clientId: this.#clientId,
       sequence: this.#nextSequence++,

@@ -108,6 +108,8 @@ export class Writer {
 }
 
 export class Write<Result> implements SessionWrite, CallUser {
+  /** Kept, because the caller may shrink its arrays after an abort. */
+  sizeBytes = 0;
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
   readonly #limits: CallLimits;
@@ -146,6 +148,7 @@ export class Write<Result> implements SessionWrite, CallUser {
   send(subject: Uint8Array, value: Uint8Array = NO_VALUE): void {
     this.#subject = subject;
     this.#value = value;
+    this.sizeBytes = subject.length + value.length;
     this.#window.add(this);
   }
 
@@ -159,7 +162,7 @@ export class Write<Result> implements SessionWrite, CallUser {
   }
 
   answered(responses: readonly ClientResponse[]): void {
-    this.#window.end(this.#sequence, true);
+    this.#window.end(this.#sequence, true, this.sizeBytes);
     this.#resolve(this.#kind.resultOf(responses[0]));
   }
 
@@ -168,7 +171,7 @@ export class Write<Result> implements SessionWrite, CallUser {
     // The cluster has forgotten this client id. Later writes get a new one, unless the caller chose the id.
     const isForgotten = error instanceof SessionLostError && !writer.isIdChosen;
     if (isForgotten && this.#window === writer.window) writer.beginSession();
-    this.#window.end(this.#sequence, false);
+    this.#window.end(this.#sequence, false, this.sizeBytes);
     if (!isForgotten || error.isRetry || this.#isBegunAnew) return this.#reject(error);
     // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
     this.#isBegunAnew = true;

@@ -9,7 +9,13 @@ const MAX_SPAN_OF_TEST = 8;
 const CLIENT_ID = new Uint8Array(16).fill(7);
 
 function add(window: WriteWindow, begin: (session: WriteSession) => void): void {
-  window.add({ deadlineMs: 1_000, isUrgent: false, begin, expire: () => fail("no time has passed") });
+  window.add({
+    deadlineMs: 1_000,
+    isUrgent: false,
+    sizeBytes: 0,
+    begin,
+    expire: () => fail("no time has passed"),
+  });
 }
 
 function begun(window: WriteWindow): WriteSession {
@@ -127,4 +133,19 @@ Deno.test("WriteWindow goes on however many writes end as soon as they begin", (
   }
   window.end(1, false);
   assertEquals(count, 100_000);
+});
+
+Deno.test("WriteWindow begins only urgent writes while 16 MiB are under way", () => {
+  const window = new WriteWindow(CLIENT_ID, new FakeTime());
+  const sizeBytes = 8 * 1024 * 1024;
+  const order: string[] = [];
+  for (const name of ["a", "b", "c", "urgent"]) {
+    const begin = () => order.push(name);
+    window.add({ deadlineMs: 1_000, isUrgent: name === "urgent", sizeBytes, begin, expire: fail });
+  }
+  assertEquals(order, ["a", "b", "urgent"]);
+  window.end(3, true, sizeBytes);
+  assertEquals(order.length, 3);
+  window.end(2, false, sizeBytes);
+  assertEquals(order.at(-1), "c");
 });
