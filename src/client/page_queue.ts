@@ -21,10 +21,23 @@ export function hasMore(page: Page): boolean {
   return page.type === "SubscribeResponse" ? !page.isOver : page.more;
 }
 
-/** How far a page without news says that all is told. Undefined for any other page. */
-function quietUpTo(page: Page | undefined): number | undefined {
-  const isQuiet = page?.type === "SubscribeResponse" && !page.isOver && page.news.length === 0;
-  return isQuiet ? page.toldUpTo : undefined;
+type NewsPage = ClientResponseOf<"SubscribeResponse">;
+
+/** A node ends a response at this size, or earlier if it has taken long. */
+const RESPONSE_BYTES = 64 * 1024;
+
+/**
+ * One page for two that wait, if the first is only the beginning of a response or one of them has no news. A node may
+ * send hundreds of such pages at once, and no loop could take them faster.
+ */
+function joined(last: NewsPage, page: NewsPage): NewsPage | undefined {
+  if (page.isOver) return undefined;
+  if (page.news.length === 0) return { ...last, toldUpTo: Math.max(last.toldUpTo, page.toldUpTo) };
+  if (last.news.length === 0) return page;
+  if (last.toldUpTo > 0 || last.news.reduce((sum, { length }) => sum + length, 0) >= RESPONSE_BYTES) {
+    return undefined;
+  }
+  return { ...page, news: last.news.concat(page.news) };
 }
 
 export class PageQueue {
@@ -52,10 +65,11 @@ export class PageQueue {
     if (!this.#isBegun) this.onBegun?.(page);
     this.#isBegun = true;
     if (this.#end !== undefined) return;
-    // A machine that looks through much sends hundreds of these at once. No loop could take them faster.
-    if (this.#pages.length > 0 && quietUpTo(page) === 0) return;
-    // Nor must writes that do not concern it make a loop too slow.
-    if (quietUpTo(page) !== undefined && quietUpTo(this.#pages.at(-1)) !== undefined) this.#pages.pop();
+    const last = this.#pages.at(-1);
+    const both = last?.type === "SubscribeResponse" && page.type === last.type
+      ? joined(last, page)
+      : undefined;
+    if (both !== undefined) return void this.#pages.splice(-1, 1, both);
     if (this.#pages.length >= this.#maxPages) {
       const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
         "take them faster, or subscribe again from where the loop has got to";

@@ -66,6 +66,22 @@ newsTest(
 );
 
 newsTest(
+  "a backlog in many short responses does not make a loop too slow, and keeps its order",
+  [
+    ...Array.from({ length: 3_000 }, (_, i) => ({ ...NOTHING, news: [Uint8Array.of(i % 251)] })),
+    told(3_000 % 251, true),
+  ],
+  async (client) => {
+    const seen: number[] = [];
+    for await (const { news } of client.subscribe("all")) {
+      await client.ping(); // its answer comes after all of them
+      seen.push(...news.flatMap((piece) => [...piece]));
+    }
+    assertEquals(seen, Array.from({ length: 3_001 }, (_, i) => i % 251));
+  },
+);
+
+newsTest(
   "responses that say nothing do not make a loop too slow",
   [told(1), ...Array(3_000).fill(NOTHING), told(2, true)],
   async (client) => {
