@@ -78,8 +78,8 @@ const HELD_BACK = 64;
 const SHORTAGE_MS = 60_000;
 /** Closed connections give their descriptors back within this time. It is shorter than the pause of a port that lacks one. */
 const GIVING_BACK_MS = 40;
-/** A sweep that is later than this waits so long for the node to read its sockets. */
-const CATCHING_UP_MS = 100;
+/** A sweep that is later than this shows that the process has stood still. */
+const STANDSTILL_MS = 100;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions;
@@ -251,14 +251,15 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   /**
    * After this process has stood still, timers ring before sockets are read, and clients that have spoken seem silent.
-   * So a late sweep waits, but only once: a node that is always late must still close connections.
+   * So a late sweep waits as long again, but only once: a node that is always late must still close connections.
    */
   #sweepAfter(waitMs: number): void {
-    const { timers } = this.#options;
+    const { timers, frameLimitMs } = this.#options;
     const dueMs = timers.now() + waitMs;
     this.#cancelSweep = timers.after(waitMs, () => {
-      if (timers.now() - dueMs <= CATCHING_UP_MS) this.sweep();
-      else this.#cancelSweep = timers.after(CATCHING_UP_MS, () => this.sweep());
+      const lateMs = Math.ceil(timers.now() - dueMs);
+      if (lateMs <= STANDSTILL_MS) this.sweep();
+      else this.#cancelSweep = timers.after(Math.min(lateMs, frameLimitMs), () => this.sweep());
     });
   }
 

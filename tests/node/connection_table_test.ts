@@ -395,6 +395,7 @@ Deno.test("a node that has stood still reads its sockets before it calls anybody
   const closed: string[] = [];
   let nowMs = 0;
   let ring = () => {};
+  const delaysMs: number[] = [];
   const table = new ConnectionTable({
     ...NUMBERS,
     maxIncompleteBytes: 1_000,
@@ -402,7 +403,8 @@ Deno.test("a node that has stood still reads its sockets before it calls anybody
     idleLimitMs: 60_000,
     timers: {
       now: () => nowMs,
-      after(_delayMs, run) {
+      after(delayMs, run) {
+        delaysMs.push(delayMs);
         ring = run;
         return () => {};
       },
@@ -416,7 +418,7 @@ Deno.test("a node that has stood still reads its sockets before it calls anybody
   nowMs = 6_000;
   ring();
   honest.heard(true, 0);
-  nowMs = 7_000;
+  nowMs = 8_000;
   ring();
-  assertEquals(closed, ["mute"]);
+  assertEquals([closed, delaysMs.slice(0, 2)], [["mute"], [5_001, 999]]);
 });
