@@ -18,9 +18,8 @@ const MAX_PASSED = 2_000;
 /** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
 const KEY_BYTES = 192;
 const RANGE_BYTES = 384;
-/** Watchers are woken this often while the log of changes is filled once, but not more often than once for so many bytes each. */
-const WAKINGS = 4;
-const BYTES_PER_WAKING = 2_048;
+/** With more watchers than this, all are woken twice while the log of changes is filled, and else four times. */
+const MANY_WATCHERS = 1_000;
 
 /** Receives the changes of one space. */
 export class SpaceChanges {
@@ -112,8 +111,8 @@ export class Watches {
    * out of the log, and it could not go on at another node.
    */
   maybeWakeAll(): void {
-    const grownBytes = this.#log.addedBytes - this.#wokenAtBytes;
-    if (grownBytes < this.#maxBytes / WAKINGS || grownBytes < this.#watchers.size * BYTES_PER_WAKING) return;
+    const everyBytes = this.#maxBytes / (this.#watchers.size > MANY_WATCHERS ? 2 : 4);
+    if (this.#log.addedBytes - this.#wokenAtBytes < everyBytes) return;
     this.#wokenAtBytes = this.#log.addedBytes;
     for (const watcher of this.#watchers) watcher.wake();
   }
