@@ -23,6 +23,14 @@ export const PING_FRAME = frame(PING, 0, 0, new Uint8Array(8));
 /** After it the server may send no byte of any body, so its answers are never taken. */
 export const NO_WINDOW_FRAME = frame(SETTINGS, 0, 0, Uint8Array.of(0, INITIAL_WINDOW_SIZE, 0, 0, 0, 0));
 
+/** Each stream has a window of 2 MiB, as with Deno's client. Another setting stands before that one. */
+export const WIDE_STREAMS_FRAME = frame(
+  SETTINGS,
+  0,
+  0,
+  Uint8Array.of(0, 2, 0, 0, 0, 0, 0, INITIAL_WINDOW_SIZE, 0, 32, 0, 0),
+);
+
 /** A first request, a GET, that does not end: so many frames without a byte follow its head. */
 export function endlessRequest(
   path: string,

@@ -9,6 +9,7 @@ import {
   PREFACE,
   requestFrames,
   resetFrame,
+  WIDE_STREAMS_FRAME,
   windowFrame,
 } from "../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../node/loopback.ts";
@@ -163,12 +164,23 @@ testOnLoopback("a client who sends empty frames is closed, though it has a token
 
 Deno.test("the window of a connection is followed, however its frames are cut; a narrow one has no reserve", () => {
   const asking = requestFrames(0, "/", {}, new Uint8Array(100));
-  const bytes = concat([PREFACE, windowFrame(5 * MIB - 65_535), asking, windowFrame(MIB, 0), windowFrame(7)]);
+  const bytes = concat([
+    PREFACE,
+    WIDE_STREAMS_FRAME,
+    windowFrame(5 * MIB - 65_535),
+    asking,
+    windowFrame(MIB, 0),
+    windowFrame(7),
+  ]);
   for (const pieceBytes of [1, 2, 5, 11, bytes.length]) {
     const streams = new Http2Streams();
-    assertEquals(streams.spareBytes, Infinity);
     for (let at = 0; at < bytes.length; at += pieceBytes) streams.came(bytes.subarray(at, at + pieceBytes));
     streams.left(asking); // as an answer, it has 100 B of data too
     assertEquals(streams.spareBytes, 5 * MIB + 7 - 100 - 192 * 1024);
+  }
+  for (const half of [WIDE_STREAMS_FRAME, windowFrame(5 * MIB)]) {
+    const streams = new Http2Streams();
+    streams.came(concat([PREFACE, half]));
+    assertEquals(streams.spareBytes, Infinity);
   }
 });

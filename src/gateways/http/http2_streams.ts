@@ -1,6 +1,6 @@
 /**
  * Follows the frames of a connection of HTTP/2, to know which requests Deno's server still holds. That server does not
- * tell. Only heads and window updates are read, and nothing is changed or checked: that is the server's work.
+ * tell. Only heads and the sizes of windows are read, and nothing is changed or checked: that is the server's work.
  *
  * @module
  */
@@ -8,9 +8,11 @@ import type { Outflow } from "./exchange.ts";
 
 const PREFACE = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 const HEAD_BYTES = 9;
-/** What a WINDOW_UPDATE has after its head. */
-const INCREMENT_BYTES = 4;
-const [DATA, HEADERS, RST_STREAM, WINDOW_UPDATE] = [0, 1, 3, 8];
+/** How much is read of a frame that sets windows. */
+const PAYLOAD_BYTES = 60;
+const SETTING_BYTES = 6;
+const INITIAL_WINDOW_SIZE = 4;
+const [DATA, HEADERS, RST_STREAM, SETTINGS, WINDOW_UPDATE] = [0, 1, 3, 4, 8];
 const [END_STREAM, PADDED] = [1, 8];
 /** What Deno takes for a frame beside its data. No client cuts a body into frames that are shorter than this. */
 const FRAME_BYTES = 256;
@@ -25,26 +27,27 @@ const RESETS_AT_ONCE = 8;
 const FIRST_WINDOW_BYTES = 65_535;
 /** What watches leave free of the client's window. Deno's client has one of 5 MiB. */
 const RESERVE_BYTES = 192 * 1024;
-/** A narrower window has no reserve. What Deno holds for one paused watch would seem to fill it. */
+/**
+ * With narrower windows than these there is no reserve. What Deno holds for paused watches would seem to fill the
+ * connection, though it waits for their streams.
+ */
 const WIDE_WINDOW_BYTES = 4 * 1024 * 1024;
+const WIDE_STREAM_BYTES = 1024 * 1024;
 
 /** `after` is where the head ends in the bytes that are being read. */
 type OnFrame = (type: number, flags: number, stream: number, length: number, after: number) => void;
 
 /** Finds the heads of the frames in one direction. */
 class FrameHeads {
-  readonly #head = new DataView(new ArrayBuffer(HEAD_BYTES + INCREMENT_BYTES));
+  readonly #head = new DataView(new ArrayBuffer(HEAD_BYTES + PAYLOAD_BYTES));
+  /** The beginning of the SETTINGS or WINDOW_UPDATE that is being told. */
+  readonly payload = new DataView(this.#head.buffer, HEAD_BYTES);
   readonly #onFrame: OnFrame;
   #headBytes = 0;
   #skippedBytes = 0;
 
   constructor(onFrame: OnFrame) {
     this.#onFrame = onFrame;
-  }
-
-  /** What the WINDOW_UPDATE that is being told adds. */
-  get increment(): number {
-    return this.#head.getUint32(HEAD_BYTES) & 0x7fff_ffff;
   }
 
   read(bytes: Uint8Array, from = 0): void {
@@ -54,7 +57,7 @@ class FrameHeads {
       head.setUint8(this.#headBytes++, bytes[at++] ?? 0);
       if (this.#headBytes < HEAD_BYTES) continue;
       const [length, type] = [head.getUint32(0) >>> 8, head.getUint8(3)];
-      const readBytes = type === WINDOW_UPDATE && length === INCREMENT_BYTES ? length : 0;
+      const readBytes = type === WINDOW_UPDATE || type === SETTINGS ? Math.min(length, PAYLOAD_BYTES) : 0;
       if (this.#headBytes < HEAD_BYTES + readBytes) continue;
       this.#headBytes = 0;
       this.#onFrame(type, head.getUint8(4), head.getUint32(5) & 0x7fff_ffff, length, at);
@@ -81,6 +84,7 @@ export class Http2Streams implements Outflow {
   /** How much the server may still send on the connection. */
   #windowBytes = FIRST_WINDOW_BYTES;
   #isWide = false;
+  #hasWideStreams = false;
 
   get isHttp2(): boolean {
     return this.#prefaceBytes === PREFACE.length;
@@ -98,7 +102,7 @@ export class Http2Streams implements Outflow {
   }
 
   get spareBytes(): number {
-    return this.#isWide ? this.#windowBytes - RESERVE_BYTES : Infinity;
+    return this.#isWide && this.#hasWideStreams ? this.#windowBytes - RESERVE_BYTES : Infinity;
   }
 
   /** Returns the offsets in these bytes at which the server has to read, if there are any. */
@@ -121,10 +125,7 @@ export class Http2Streams implements Outflow {
   }
 
   #fromClient(type: number, flags: number, id: number, length: number, after: number): void {
-    if (type === WINDOW_UPDATE && id === 0 && length === INCREMENT_BYTES) {
-      this.#windowBytes += this.#in.increment;
-      this.#isWide ||= this.#windowBytes >= WIDE_WINDOW_BYTES;
-    }
+    if (id === 0) return this.#noteWindows(type, Math.min(length, PAYLOAD_BYTES));
     if (type === RST_STREAM) {
       const isEarly = this.#open.get(id)?.isAnswered === false;
       if (isEarly && ++this.#resetCount % RESETS_AT_ONCE === 0) (this.#stops ??= []).push(after);
@@ -140,6 +141,19 @@ export class Http2Streams implements Outflow {
     const bytes = stream.isAnswered || isTiny ? FRAME_BYTES + length : 0;
     stream.surplusBytes += bytes;
     this.#surplusBytes += bytes;
+  }
+
+  #noteWindows(type: number, length: number): void {
+    const { payload } = this.#in;
+    if (type === WINDOW_UPDATE) {
+      this.#windowBytes += payload.getUint32(0) & 0x7fff_ffff;
+      this.#isWide ||= this.#windowBytes >= WIDE_WINDOW_BYTES;
+    }
+    if (type !== SETTINGS) return;
+    for (let at = 0; at + SETTING_BYTES <= length; at += SETTING_BYTES) {
+      if (payload.getUint16(at) !== INITIAL_WINDOW_SIZE) continue;
+      this.#hasWideStreams = payload.getUint32(at + 2) >= WIDE_STREAM_BYTES;
+    }
   }
 
   #fromServer(type: number, flags: number, id: number, length: number): void {
