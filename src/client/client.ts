@@ -146,8 +146,8 @@ export class DraftyClient {
    * Gives a command to the state machine that the cluster runs. Resolves when the command is committed and applied: to
    * the answer of the machine, and the index of the entry.
    *
-   * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `isUrgent` a command goes before those that
-   * wait: use it for a sign of life.
+   * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `isUrgent` a command goes before
+   * those that wait: use it for a sign of life.
    */
   submit(
     command: Uint8Array | string,

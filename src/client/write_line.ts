@@ -1,5 +1,6 @@
 /**
- * The writes that wait for room in a session. They have no sequence yet, so one that leaves the line has done nothing.
+ * The writes that wait for room in a session. One whose time is up is told so at once, but keeps its place: the sequence of a
+ * write must not depend on time, or a program that runs again under its client id would repeat writes.
  *
  * One timer serves all of them: a program may put a hundred thousand keys at once.
  *
@@ -15,7 +16,7 @@ export interface WaitingWrite {
   readonly deadlineMs: number;
   /** Whether it goes before those that are not. */
   readonly isUrgent: boolean;
-  /** Its time is up, and it has left the line. */
+  /** Its time is up. It may be told so again. */
   expire(): void;
 }
 
@@ -69,11 +70,12 @@ export class WriteLine<Write extends WaitingWrite> {
 
   #sweep(): void {
     const nowMs = this.#clock.now();
-    const all = [...this.#urgent, ...this.#others];
-    this.#urgent.clear();
-    this.#others.clear();
+    let dueMs = Infinity;
+    for (const write of [...this.#urgent, ...this.#others]) {
+      if (write.deadlineMs <= nowMs) write.expire();
+      else dueMs = Math.min(dueMs, write.deadlineMs);
+    }
     this.#stopSweeping();
-    for (const write of all) if (write.deadlineMs > nowMs) this.push(write);
-    for (const write of all) if (write.deadlineMs <= nowMs) write.expire();
+    if (dueMs < Infinity) this.#sweepAt(dueMs);
   }
 }

@@ -22,7 +22,7 @@ export interface WriteSession {
   readonly answeredUpTo: number;
 }
 
-/** A write as its session sees it. Either `begin` or `expire` is called, once. */
+/** A write as its session sees it. `begin` is called once, even after `expire`. */
 export interface SessionWrite extends WaitingWrite {
   readonly sizeBytes: number;
   begin(session: WriteSession): void;

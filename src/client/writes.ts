@@ -120,6 +120,7 @@ export class Write<Result> implements SessionWrite, CallUser {
   #window: WriteWindow;
   #sequence = 0;
   #isBegunAnew = false;
+  #isExpired = false;
 
   constructor(
     writer: Writer,
@@ -153,11 +154,14 @@ export class Write<Result> implements SessionWrite, CallUser {
   }
 
   begin(session: WriteSession): void {
+    if (this.#isExpired) return this.#window.end(session.sequence, false, this.sizeBytes);
     this.#sequence = session.sequence;
     this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
   }
 
   expire(): void {
+    if (this.#isExpired) return;
+    this.#isExpired = true;
     this.#reject(this.#writer.caller.timedOutUnsent(this.#limits));
   }
 

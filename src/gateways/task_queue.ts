@@ -3,10 +3,16 @@
  *
  * @module
  */
+
+interface Waiting {
+  readonly weight: number;
+  readonly isUrgent: boolean;
+  readonly begin: () => void;
+}
+
 export class TaskQueue {
   #free: number;
-  readonly #waiting: { readonly weight: number; readonly isUrgent: boolean; readonly begin: () => void }[] =
-    [];
+  readonly #waiting: Waiting[] = [];
 
   constructor(maxWeight: number) {
     this.#free = maxWeight;

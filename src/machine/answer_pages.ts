@@ -14,7 +14,7 @@ import { shownKind } from "./errors.ts";
 export const MAX_SHORT_ANSWER_BYTES = 4 * 1024;
 /** About how many bytes of items one message carries: well under the longest frame. */
 const PAGE_BYTES = 256 * 1024;
-/** How many answers or pieces of news one message carries. Short ones take time too: 60,000 in one go cost a leader its term. */
+/** How many items one message carries. Short ones take time too: 60,000 in one go have cost a leader its term. */
 export const MAX_PAGE_ITEMS = 2_048;
 /** What an item takes beside its bytes, at most. */
 const ITEM_BYTES = 8;

@@ -309,15 +309,17 @@ Deno.test("calls with time for two round trips find a distant leader, although t
 
 Deno.test("a write that waits behind a thousand others keeps its own time limit, and is never sent", async () => {
   const network = new SlowNetwork();
-  const keys = new Set<number>();
-  network.respond = (request) => void (request.type === "PutRequest" && keys.add(request.key.length));
+  const keys = new Map<number, number>();
+  network.respond = (request) =>
+    void (request.type === "PutRequest" && keys.set(request.key.length, request.sequence));
   using client = new DraftyClient({ servers: servers(1), platform: network });
   for (let i = 0; i < 1_024; i++) network.endingOf(client.put("a", "", { timeoutMs: 900 }));
-  const patient = network.endingOf(client.put("bb", "", { timeoutMs: 2_000 }));
   const endings = [300, 200].map((timeoutMs) => network.endingOf(client.put("ccc", "", { timeoutMs })));
+  const patient = network.endingOf(client.put("bb", "", { timeoutMs: 2_000 }));
   await network.pass(1_500);
   assertEquals(endings, [{ atMs: 300, how: "NoAnswerError" }, { atMs: 200, how: "NoAnswerError" }]);
-  assertEquals([patient, [...keys]], [{}, [1, 2]]);
+  // Their sequences are used up all the same.
+  assertEquals([patient, [...keys.keys()], keys.get(2)], [{}, [1, 2], 1_027]);
 });
 
 Deno.test("a call has all its time, however long the program has computed since its last call", async () => {
