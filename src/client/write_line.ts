@@ -1,6 +1,6 @@
 /**
- * The writes that wait for room in a session. One whose time is up is told so at once, but keeps its place: the sequence of a
- * write must not depend on time, or a program that runs again under its client id would repeat writes.
+ * The writes that wait for room in a session. One whose time is up is told so at once, but keeps its place. Else later
+ * sequences would depend on time, and a program that runs again under its client id would repeat writes.
  *
  * One timer serves all of them: a program may put a hundred thousand keys at once.
  *

@@ -63,10 +63,9 @@ testOnLoopback("a write is not done if its connection was closed while Deno had 
   await using stack = new AsyncDisposableStack();
   stack.defer(() => listener.close(() => {}));
   const client = stack.use(await Deno.connect({ hostname: HOST, port: listener.port }));
+  const body = bytesOf(SET_A);
   const head = "POST /kv/atomic_write HTTP/1.1\r\nHost: localhost\r\nauthorization: Bearer x\r\n" +
-    `x-denokv-version: 3\r\nx-denokv-database-id: ${DATABASE_ID}\r\ncontent-length: ${
-      bytesOf(SET_A).length
-    }\r\n\r\n`;
-  await client.write(concat([new TextEncoder().encode(head), bytesOf(SET_A)]));
+    `x-denokv-version: 3\r\nx-denokv-database-id: ${DATABASE_ID}\r\ncontent-length: ${body.length}\r\n\r\n`;
+  await client.write(concat([new TextEncoder().encode(head), body]));
   assertEquals((await answered.promise).headers.get("drafty-error-code"), "notDone");
 });

@@ -9,6 +9,9 @@ const NUMBERS = {
   maxConnections: 10,
   maxPerAddress: 100,
   maxNew: 100,
+  maxIncompleteBytes: 1_000,
+  frameLimitMs: 5_000,
+  idleLimitMs: 60_000,
 } as const;
 
 class OwedConnection extends TrackedConnection {
@@ -33,9 +36,6 @@ class Fixture implements Disposable {
       ...NUMBERS,
       maxConnections,
       ...numbers,
-      maxIncompleteBytes: 1_000,
-      frameLimitMs: 5_000,
-      idleLimitMs: 60_000,
       timers: { now: () => this.nowMs, after: PLATFORM.after },
       isCrowded: () => this.isCrowded,
       onClosed: (kind, luid, detail) => {
@@ -316,11 +316,8 @@ class Crowd {
     numbers: { readonly maxConnections: number; readonly maxPerAddress: number; readonly maxNew: number },
   ) {
     this.table = new ConnectionTable({
-      setting: "client_connections",
+      ...NUMBERS,
       ...numbers,
-      maxIncompleteBytes: 1_000,
-      frameLimitMs: 5_000,
-      idleLimitMs: 60_000,
       timers: { now: () => this.nowMs, after: () => () => {} },
       onClosed: (_kind, luid, detail) => {
         this.closed.push(luid);
@@ -377,9 +374,6 @@ Deno.test("where all are too many, a stranger goes before a client of the addres
   const table = new ConnectionTable({
     ...NUMBERS,
     maxConnections: 3,
-    maxIncompleteBytes: 1_000,
-    frameLimitMs: 5_000,
-    idleLimitMs: 60_000,
     timers: { now: () => 0, after: () => () => {} },
     onClosed: (_kind, luid) => closed.push(luid),
   });
@@ -398,9 +392,6 @@ Deno.test("a node that has stood still reads its sockets before it calls anybody
   const delaysMs: number[] = [];
   const table = new ConnectionTable({
     ...NUMBERS,
-    maxIncompleteBytes: 1_000,
-    frameLimitMs: 5_000,
-    idleLimitMs: 60_000,
     timers: {
       now: () => nowMs,
       after(delayMs, run) {

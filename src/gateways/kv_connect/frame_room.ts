@@ -101,8 +101,7 @@ export class FrameRoom {
         if (account.making.has(watch)) return true;
         account.waiting.add(watch);
         this.#changed(account);
-        if (account.making.has(watch)) return true;
-        return false;
+        return account.making.has(watch);
       },
       handOver,
       close() {
