@@ -16,3 +16,20 @@ export function processorNsOf(pid: number): number {
   }
   return sumNs;
 }
+
+const CLOCK_THREAD_CPUTIME_ID = 3;
+
+/**
+ * Returns a clock that shows how many ms this thread has run. Neither `schedstat` nor `process.threadCpuUsage()` can
+ * time a turn: while a thread runs, they move in steps of up to 10 ms.
+ */
+export function openThreadClock(): () => number {
+  const { symbols } = Deno.dlopen("libc.so.6", {
+    clock_gettime: { parameters: ["i32", "buffer"], result: "i32" },
+  });
+  const time = new BigInt64Array(2); // seconds and nanoseconds
+  return () => {
+    symbols.clock_gettime(CLOCK_THREAD_CPUTIME_ID, time);
+    return Number(time[0]) * 1e3 + Number(time[1]) / 1e6;
+  };
+}

@@ -9,6 +9,7 @@
  */
 import { processIo } from "../src/cli/io.ts";
 import { main } from "../src/cli/main.ts";
+import { openThreadClock } from "./processor_time.ts";
 
 export const LONG_MS = 10;
 const LINE = /^stood still at (\d+) for ([\d.]+) ms, and worked for ([\d.]+) ms$/;
@@ -43,14 +44,8 @@ async function beginProbe(served: () => void): Promise<void> {
 }
 
 export async function runWatched(): Promise<never> {
-  // Its first number is the processor time of this thread in ns. `process.threadCpuUsage()` counts in steps of 10 ms.
-  const file = Deno.openSync("/proc/thread-self/schedstat");
-  const [bytes, decoder] = [new Uint8Array(32), new TextDecoder()];
-  const look = () => {
-    file.seekSync(0, Deno.SeekMode.Start);
-    file.readSync(bytes);
-    return { nowMs: performance.now(), workedMs: parseInt(decoder.decode(bytes)) / 1e6 };
-  };
+  const threadMs = openThreadClock();
+  const look = () => ({ nowMs: performance.now(), workedMs: threadMs() });
   let before = look();
   await beginProbe(() => {
     const now = look();
