@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { CapturedBytes } from "./capture.ts";
+import type { CapturedBytes } from "./captures.ts";
 
 export class OldData<Store extends { readonly capturedBytes: CapturedBytes }> {
   /** The stores that have captures. */

@@ -2,18 +2,12 @@
  * Stores pairs. It finds them by key and walks them in key order. A walk can show one moment while writes go on.
  *
  * Such a moment is a capture. It takes the order of the records (`key_order.ts`), which is copied piece by piece when
- * it changes. When a record that a capture may see is written to, it gets new bytes, and the newest capture keeps the
- * old ones; older captures find them there. A removed pair leaves its record and its bytes to the newest capture. Each
- * capture begins a new epoch, so it sees exactly what was written in earlier epochs.
- *
- * A capture ends when its walk reaches the end or is returned from. What it kept then goes to the capture before it, if
- * that one may see it. The rest is freed, a little with each write. While there is only one capture, it frees what it
- * has passed. If a walk is abandoned, the garbage collector ends its capture at some time. Until then, and as long as a
- * walk stands still, a capture costs at most a second copy of what existed when it began.
+ * it changes, and keeps the pairs that are overwritten or removed (`captures.ts`). It ends when its walk reaches the end
+ * or is returned from. If a walk is abandoned, the garbage collector ends its capture at some time.
  *
  * @module
  */
-import { type Capture, type CapturedBytes, capturedBytesOf, handOver, keep, takeOver } from "./capture.ts";
+import { type Capture, type CapturedBytes, Captures } from "./captures.ts";
 import { DELETED, EXPIRED, SET } from "./change_log.ts";
 import { KeyIndex } from "./key_index.ts";
 import { KeyOrder, runsIn } from "./key_order.ts";
@@ -23,8 +17,8 @@ import { type EndSpec, PairEnd, PairEnds } from "./pair_ends.ts";
 import { keyLengthAt, PairRecords, type PairStamp, stampedDigest, startOfKey } from "./pair_records.ts";
 import type { SpaceChanges } from "./watches.ts";
 
-/** How many kept pairs each write frees after a capture has ended. */
-const RELEASED_AT_ONCE = 16;
+/** How many kept pairs a write frees at least, after a capture has ended. */
+const TIDIED_AT_ONCE = 16;
 
 /** A pair during a walk. */
 export interface SeenPair extends PairStamp {
@@ -48,14 +42,10 @@ export class PairStore {
   readonly #changes: SpaceChanges | undefined;
   readonly #order = new KeyOrder(this.#records);
   readonly #ends: PairEnds;
-  /** The captures that have not ended, the oldest first. */
-  readonly #captures: Capture[] = [];
-  /** The captures that have ended and have not freed everything yet. */
-  readonly #ended: Capture[] = [];
+  readonly #captures = new Captures(this.#records);
   readonly #oldData: OldData<PairStore>;
   #isDiscarded = false;
   #orderChanges = 0;
-  #epoch = 0;
   #size = 0;
   #digest = 0;
   #contentBytes = 0;
@@ -94,7 +84,7 @@ export class PairStore {
   }
 
   get capturedBytes(): CapturedBytes {
-    const { heldBytes, copyBytes } = capturedBytesOf(this.#captures, this.#orderChanges);
+    const { heldBytes, copyBytes } = this.#captures.bytesAt(this.#orderChanges);
     if (!this.#isDiscarded) return { heldBytes, copyBytes };
     return { heldBytes: Math.max(heldBytes, this.heldBytes), copyBytes: Math.max(copyBytes, this.heldBytes) };
   }
@@ -106,7 +96,7 @@ export class PairStore {
   }
 
   get captureCount(): number {
-    return this.#captures.length;
+    return this.#captures.openCount;
   }
 
   /** The pairs that expire, and their ends. */
@@ -157,14 +147,15 @@ export class PairStore {
 
   /** Sets a pair, given as a PAIR of packraft. `bytesDigest` is the digest of its bytes. */
   put(pair: Uint8Array, bytesDigest: number, version: number, encoding = 0, end?: EndSpec): void {
-    if (this.#oldData.untidy.size > 0) this.#tidy();
+    if (this.#oldData.untidy.size > 0) this.#tidy(pair.length);
+    const { epoch } = this.#captures;
     const keyLength = keyLengthAt(pair, 0);
     const keyStart = startOfKey(keyLength);
     const hash = this.#index.hashOf(pair, keyStart, keyLength);
     const digest = stampedDigest(bytesDigest, version, encoding, end);
     let record = this.#index.find(hash, pair, keyStart, keyLength);
     if (record < 0) {
-      record = this.#records.add(pair, digest, this.#epoch);
+      record = this.#records.add(pair, digest, epoch);
       this.#index.add(hash, record);
       this.#order.add(record, pair, keyStart, keyLength);
       this.#orderChanges++;
@@ -173,12 +164,9 @@ export class PairStore {
       const ending = this.#records.endOf(record);
       if (ending) this.#changes?.replace(ending, version, hash, pair.subarray(0, keyStart + keyLength));
       this.#uncount(record, keyLength);
-      const newest = this.#captures.at(-1);
-      if (newest === undefined || this.#records.epochOf(record) >= newest.epoch) {
-        this.#records.overwrite(record, pair, digest, this.#epoch);
-      } else {
-        keep(newest, record, this.#records.keepAndWrite(record, pair, digest, this.#epoch));
-      }
+      const keeper = this.#captures.keeperOf(record);
+      if (keeper === undefined) this.#records.overwrite(record, pair, digest, epoch);
+      else this.#captures.keep(keeper, record, this.#records.keepAndWrite(record, pair, digest, epoch));
     }
     this.#stamp(record, version, encoding, end);
     this.#digest = (this.#digest + digest) | 0;
@@ -194,7 +182,7 @@ export class PairStore {
 
   /** Removes a key. Returns whether it existed; a pair that had ended did not. */
   delete(key: Uint8Array, now: Moment): boolean {
-    if (this.#oldData.untidy.size > 0) this.#tidy();
+    if (this.#oldData.untidy.size > 0) this.#tidy(key.length);
     const record = this.#index.find(this.#index.hashOf(key, 0, key.length), key, 0, key.length);
     return record >= 0 && this.#remove(record, now);
   }
@@ -231,16 +219,10 @@ export class PairStore {
     this.#order.remove(record, pair, keyStart, keyLength);
     this.#orderChanges++;
     this.#size--;
-    const newest = this.#captures.at(-1);
-    if (newest !== undefined && this.#records.epochOf(record) < newest.epoch) {
-      this.#keepRemoved(newest, record);
-    } else this.#records.remove(record);
+    const keeper = this.#captures.keeperOf(record);
+    if (keeper === undefined) this.#records.remove(record);
+    else this.#captures.keep(keeper, record, "removed");
     return !isPast;
-  }
-
-  #keepRemoved(capture: Capture, record: number): void {
-    capture.removed.add(record);
-    capture.removedBytes += this.#records.sizeBytesOf(record);
   }
 
   /** Begins a page of pairs from a snapshot. The store may keep its memory. */
@@ -293,115 +275,58 @@ export class PairStore {
   }
 
   /** The pairs of a range as they are now, whatever is written during the walk. By default all pairs. */
-  capture({ from, before, isReverse = false }: Part = ALL): Generator<SeenPair> {
-    const epoch = ++this.#epoch;
-    const capture: Capture = {
-      epoch,
-      span: this.#order.spanOf(from, before),
-      isReverse,
-      runs: this.#order.capture(),
-      kept: new Map(),
-      removed: new Set(),
-      keptBytes: 0,
-      removedBytes: 0,
+  capture(part: Part = ALL): Generator<SeenPair> {
+    const capture = this.#captures.begin({
       pairCount: this.#size,
       contentBytes: this.#contentBytes,
       orderChanges: this.#orderChanges,
-    };
-    this.#captures.push(capture);
+    });
     this.#oldData.captured.add(this);
-    const walk = this.#walk(capture);
-    walk.next(); // to where it ends the capture, should it be given up before its first pair
-    ABANDONED.register(walk, endOf(this, capture), capture);
+    const walk = this.#walk(capture, part);
+    walk.next(); // now it has the order, and ends the capture should it be given up before its first pair
+    ABANDONED.register(walk, this.#end.bind(this, capture), capture); // a closure might hold on to the walk
     return walk;
   }
 
-  *#walk(capture: Capture): Generator<SeenPair> {
+  *#walk(capture: Capture, { from, before, isReverse = false }: Part): Generator<SeenPair> {
     try {
+      const span = this.#order.spanOf(from, before);
+      const runs = this.#order.capture();
       yield NO_PAIR;
-      const { isReverse } = capture;
-      for (const { records, start, end } of runsIn(capture.runs, capture.span, isReverse)) {
+      for (const { records, start, end } of runsIn(runs, span, isReverse)) {
         for (let i = start; i < end; i++) {
           const record = records[isReverse ? start + end - 1 - i : i] ?? 0;
           yield this.#seenBy(capture, record);
-          if (this.#captures.length === 1) this.#pass(capture, record);
+          this.#captures.pass(capture, record);
         }
       }
     } finally {
-      this.end(capture);
+      this.#end(capture);
     }
   }
 
-  /** A capture sees the oldest bytes that it or a newer capture has kept. */
   #seenBy(capture: Capture, record: number): SeenPair {
-    for (const { epoch, kept } of this.#captures) {
-      const old = epoch < capture.epoch || kept.size === 0 ? undefined : kept.get(record);
-      if (old !== undefined && old.epoch < capture.epoch) {
-        const { version, encoding, end } = old;
-        return { bytes: this.#records.keptBytes(old), version, encoding, end };
-      }
-    }
-    return this.#seen(record);
+    const old = this.#captures.oldPairOf(capture, record);
+    if (old === undefined) return this.#seen(record);
+    const { version, encoding, end } = old;
+    return { bytes: this.#records.keptBytes(old), version, encoding, end };
   }
 
-  /** The only capture has passed this record and no longer needs its old bytes. */
-  #pass(capture: Capture, record: number): void {
-    const kept = capture.kept.get(record);
-    if (kept !== undefined) {
-      capture.kept.delete(record);
-      capture.keptBytes -= kept.sizeBytes;
-      this.#records.release(kept);
-    } else if (capture.removed.delete(record)) {
-      capture.removedBytes -= this.#records.sizeBytesOf(record);
-      this.#records.remove(record);
-    } else if (this.#records.epochOf(record) < capture.epoch) {
-      this.#records.setEpoch(record, capture.epoch);
-    }
-  }
-
-  /** Ends a capture, unless it has ended already. */
-  end(capture: Capture): void {
-    const place = this.#captures.indexOf(capture);
-    if (place < 0) return;
+  #end(capture: Capture): void {
     ABANDONED.unregister(capture);
-    this.#captures.splice(place, 1);
-    if (this.#captures.length === 0) this.#oldData.captured.delete(this);
-    const before = this.#captures[place - 1];
-    if (before !== undefined) {
-      if (before.kept.size < capture.kept.size) takeOver(before, capture);
-      else handOver(capture, before);
-      for (const record of capture.removed) {
-        if (this.#records.epochOf(record) >= before.epoch) continue;
-        this.#keepRemoved(before, record);
-        capture.removed.delete(record);
-      }
-    }
-    if (this.#isDiscarded || capture.kept.size + capture.removed.size === 0) return;
-    this.#ended.push(capture);
-    this.#oldData.untidy.add(this);
+    this.#captures.end(capture);
+    if (this.#captures.openCount === 0) this.#oldData.captured.delete(this);
+    if (!this.#isDiscarded && !this.#captures.isTidy) this.#oldData.untidy.add(this);
   }
 
-  #tidy(): void {
-    const [store = this] = this.#oldData.untidy;
-    store.#releaseSome();
-    if (store.#ended.length === 0) this.#oldData.untidy.delete(store);
-  }
-
-  #releaseSome(): void {
-    const capture = this.#ended.at(-1);
-    if (capture === undefined) return;
-    let left = RELEASED_AT_ONCE;
-    for (const [record, kept] of capture.kept) {
-      capture.kept.delete(record);
-      this.#records.release(kept);
-      if (--left === 0) return;
+  /** No limit counts what ended captures keep. So a write tidies at least as much as it brings, and that cannot pile up. */
+  #tidy(writtenBytes: number): void {
+    const { untidy } = this.#oldData;
+    for (let leftBytes = writtenBytes; leftBytes >= 0 && untidy.size > 0;) {
+      const [store = this] = untidy;
+      leftBytes -= store.#captures.tidy(TIDIED_AT_ONCE);
+      if (store.#captures.isTidy) untidy.delete(store);
     }
-    for (const record of capture.removed) {
-      capture.removed.delete(record);
-      this.#records.remove(record);
-      if (--left === 0) return;
-    }
-    this.#ended.pop();
   }
 
   /** Subtracts a pair that is about to be removed from the sums. */
@@ -411,11 +336,6 @@ export class PairStore {
     this.#digest = (this.#digest - this.#records.digestOf(record)) | 0;
     this.#contentBytes -= contentBytesOf(this.#records.sizeBytesOf(record), keyLength);
   }
-}
-
-/** A separate function: a closure made in `capture()` might hold on to the walk, which would then never be collected. */
-function endOf(pairs: PairStore, capture: Capture): () => void {
-  return () => pairs.end(capture);
 }
 
 const NO_BYTES = new Uint8Array();

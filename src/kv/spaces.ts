@@ -6,7 +6,7 @@
  */
 import { MAX_SPACES } from "../../packraft/mod.ts";
 import { digestOf } from "../machine/digests.ts";
-import { copyBytesOf } from "./capture.ts";
+import { copyBytesOf } from "./captures.ts";
 import type { Lease } from "./leases.ts";
 import type { OldData } from "./old_data.ts";
 import { PairStore } from "./pair_store.ts";
