@@ -1,11 +1,22 @@
+import { setImmediate } from "node:timers";
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 
 const platform = new DenoPlatform();
+const realNow = performance.now.bind(performance);
+let workedMs = 0;
 
 function work(ms: number): void {
-  for (const untilMs = performance.now() + ms; performance.now() < untilMs;);
+  for (const untilMs = realNow() + ms; realNow() < untilMs;);
+  workedMs += ms;
+}
+
+/** Until it is disposed of, only `work` moves the clock. A busy machine then cuts no pause short. */
+function clockOfWork(): Disposable {
+  const offsetMs = realNow() - workedMs;
+  performance.now = () => offsetMs + workedMs;
+  return { [Symbol.dispose]: () => void Reflect.deleteProperty(performance, "now") };
 }
 
 function nextTimer(): Promise<void> {
@@ -18,7 +29,9 @@ function endOperation(): void {
   listener.accept().catch(() => {});
 }
 
-testOnLoopback("a socket is read between slices of work, though some timer is always due", async () => {
+/** Does 60 slices of work, each of which sends a byte. Returns in how many reads those came. */
+async function readsBetween(doSlice: () => void): Promise<number> {
+  using _clock = clockOfWork();
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   using near = await Deno.connect({ hostname: HOST, port: listener.addr.port });
   using far = await listener.accept();
@@ -27,15 +40,35 @@ testOnLoopback("a socket is read between slices of work, though some timer is al
     for (let slice = 0; slice < 30; slice++) {
       await nextTimer();
       void near.write(Uint8Array.of(slice));
-      endOperation();
-      work(4);
+      doSlice();
     }
   };
   const ended = Promise.all([workInSlices(), workInSlices()]).then(() => near.closeWrite());
   let readCount = 0;
   while (await far.read(new Uint8Array(100)) !== null) readCount++;
   await ended;
-  assertGreater(readCount, 6); // nearly 60 on a calm machine
+  return readCount;
+}
+
+testOnLoopback("a socket is read between slices of work, though some timer is always due", async () => {
+  const readCount = await readsBetween(() => {
+    endOperation();
+    work(4);
+  });
+  assertGreater(readCount, 20);
+});
+
+testOnLoopback("a socket is read between slices of work, though the loop never comes to rest", async () => {
+  // Small tasks that follow each other, as those in which V8 marks garbage.
+  const keepAwake = (left: number) => {
+    work(1);
+    if (left > 0) setImmediate(keepAwake, left - 1);
+  };
+  const readCount = await readsBetween(() => {
+    work(2);
+    keepAwake(3);
+  });
+  assertGreater(readCount, 20);
 });
 
 Deno.test("timers that wait behind long work keep their order, and can still be cancelled", async () => {

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../../tools/fast_check.ts";
 import { EventQueue } from "../../../src/platform/virtual/event_queue.ts";
 
 function runAll(queue: EventQueue, upToMs = Infinity): void {
