@@ -4,7 +4,10 @@
  *
  * @module
  */
-import fc from "fast-check";
 import { environmentVariable } from "../src/cli/environment.ts";
+import fc from "./fast_check.ts";
 
-fc.configureGlobal({ seed: Number(environmentVariable("DRAFTY_PROPERTY_SEED") ?? 1) });
+fc.configureGlobal({
+  ...fc.readConfigureGlobal(),
+  seed: Number(environmentVariable("DRAFTY_PROPERTY_SEED") ?? 1),
+});

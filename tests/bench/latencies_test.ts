@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { LatencyHistogram, medianOf } from "../../src/bench/mod.ts";
 
 const latency = fc.double({ min: 0.002, max: 60_000, noNaN: true });

@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../src/client/mod.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { keyOfJson, lifetimeOfJson, objectOf, pairJson, valueOfJson } from "../../src/cli/pair_json.ts";

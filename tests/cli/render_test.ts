@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { jsonOf } from "../../src/cli/json.ts";
 import { bytesOfLine, lineOf } from "../../src/cli/render.ts";
 

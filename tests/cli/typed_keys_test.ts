@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { encodeTupleKey, type KeyPart } from "../../src/client/mod.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { keyText, typedKey, typedKeys } from "../../src/cli/typed_keys.ts";

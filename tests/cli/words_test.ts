@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import * as fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { quoted, splitWords } from "../../src/cli/words.ts";
 

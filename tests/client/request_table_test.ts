@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { RequestTable } from "../../src/client/request_table.ts";
 
 Deno.test("a table of requests is a map by number, also for those that wait while thousands come and go", () => {

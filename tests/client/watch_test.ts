@@ -2,7 +2,7 @@
  * A watch through nodes that come and go: every change once, in order.
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import type { News, Watch } from "../../packraft/mod.ts";
 import { ChangeWatch, HistoryGoneError, NoAnswerError } from "../../src/client/mod.ts";
 import type { Told } from "../../src/client/store/calls.ts";

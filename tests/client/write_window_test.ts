@@ -1,5 +1,5 @@
 import { assert, assertEquals, fail } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { NO_RESULT, Sessions } from "../../src/machine/mod.ts";
 import { type WriteSession, WriteWindow } from "../../src/client/write_window.ts";
 import { FakeTime } from "./fake_time.ts";

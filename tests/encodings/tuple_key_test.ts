@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { decodeTupleKey, encodeTupleKey, type KeyPart, prefixRangeOf } from "../../src/encodings/mod.ts";
 import { denoKvTest } from "./deno_kv.ts";
 

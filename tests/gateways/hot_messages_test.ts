@@ -5,7 +5,7 @@
  */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { type StoredPair, versionstampOf } from "../../packraft/mod.ts";
 import {
   AtomicWriteOutputSchema,

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { readMessageOf, writeMessageOf } from "../../src/gateways/kv_connect/hot_messages.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../src/gateways/kv_connect/mod.ts";
 import { accessWith, bytesOf, DATABASE_ID, Door, exchangeWith } from "./door.ts";

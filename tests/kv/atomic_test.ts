@@ -1,6 +1,6 @@
 /** Atomics, ranges, spaces, expiry and leases: the store beside a sorted array. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import {
   type Atomic,
   MAX_DELETED_PAIRS,

@@ -1,6 +1,6 @@
 /** The store says of each command that it does not understand that it needs a later version, and of no other. */
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { MUTATION_KINDS, SAMPLE_COMMANDS } from "./sample_commands.ts";

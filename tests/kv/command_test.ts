@@ -1,6 +1,6 @@
 /** Commands as bytes: what goes in comes out, and what is none does nothing. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { ByteWriter, PackraftError } from "../../packraft/mod.ts";
 import { type Command, decodeCommand, encodeCommand, KeyValueMachine, Store } from "../../src/kv/mod.ts";
 import { entryOf, put } from "./commands.ts";

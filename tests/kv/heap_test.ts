@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { Heap } from "../../src/kv/heap.ts";
 
 Deno.test("a heap gives its items in order, whichever of them were moved or removed", () => {

@@ -1,6 +1,6 @@
 /** The tree of watched ranges finds what a plain list finds, and stays flat whatever the order of the ranges. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { isBetween } from "../../packraft/byte_order.ts";
 import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../src/kv/range_tree.ts";
 

@@ -1,6 +1,6 @@
 /** Snapshots of the store: what goes in comes out, whatever happens meanwhile. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { type Configuration, encodeMembership, type Entry, PackraftError } from "../../packraft/mod.ts";
 import { type Command, Store } from "../../src/kv/mod.ts";
 import { Sessions, type WriteResult } from "../../src/machine/mod.ts";

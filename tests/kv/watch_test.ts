@@ -1,6 +1,6 @@
 /** Watches: exactly what was done, in order, once, or a clear end; and nothing for whom nothing was done. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { ByteReader, NEWS, type News, type Watch } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { digestOf, type Subscription } from "../../src/machine/mod.ts";

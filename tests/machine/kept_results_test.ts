@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { KeptResults } from "../../src/machine/kept_results.ts";
 
 function entriesOf(results: KeptResults<string>): [number, string][] {

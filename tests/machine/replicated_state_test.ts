@@ -1,6 +1,6 @@
 /** What stands around every machine: what it is protected from, and what it is not. */
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import {
   BatchWriter,
   ByteArena,

@@ -1,6 +1,6 @@
 /** Commands that are one entry: what goes in comes out, and no bytes make it throw. */
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { allSinglesOf, BatchWriter, ByteArena, type Entry, singlesOf } from "../../packraft/mod.ts";
 
 const HEADERS = Uint8Array.of(1, 2, 3);

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { Fifo } from "../../packraft/mod.ts";
 
 Deno.test("Fifo gives what an array gives, whatever is put in and taken out", () => {

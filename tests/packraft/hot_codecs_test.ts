@@ -2,7 +2,7 @@
  * What is written out by hand for speed does the same as the schemas: on all values, all bytes, and with all errors.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { DIRECT_CLIENT_ENVELOPE, DIRECT_MESSAGES, DIRECT_PEER_ENVELOPE } from "../../packraft/hot_codecs.ts";
 import {
   bool,

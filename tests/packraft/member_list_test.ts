@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import {
   ByteReader,
   decodeMembership,

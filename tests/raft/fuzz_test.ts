@@ -1,6 +1,6 @@
 /** Messages that make no sense, in any order. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { encodeMembership, type Entry } from "../../packraft/mod.ts";
 import type { PeerMessage, Ready } from "../../src/raft/mod.ts";
 import { HEARTBEAT_MS, membersOf, TestServer } from "./harness.ts";

@@ -1,6 +1,6 @@
 /** Members that come and go, transfers and follower reads in random schedules. */
 import { assert } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "./harness.ts";
 import { actionsOf, WEIGHTS, World } from "./world.ts";

@@ -1,5 +1,5 @@
 import { assert } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "./harness.ts";
 import { actionsOf, WEIGHTS, World } from "./world.ts";

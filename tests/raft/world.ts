@@ -3,7 +3,7 @@
  *
  * @module
  */
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import type { MemberChange, NodeId, RaftView, Rules } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import { seededRandom, type TestServer } from "./harness.ts";

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import type { Operation } from "../../src/sim/history.ts";
 import { checkLinearizability, describeViolation, type Verdict } from "../../src/sim/linearizability.ts";
 import { searchOrder } from "../../src/sim/register_search.ts";

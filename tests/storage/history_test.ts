@@ -1,6 +1,6 @@
 /** Whatever happens to a directory, against a model: the list of all that it may remember. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
+import fc from "../../tools/fast_check.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import { CRASH_FAULTS } from "../../src/platform/virtual/disk.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";

@@ -371,6 +371,11 @@ tidyTest("dependencies are pinned to exact versions", () => {
   );
 });
 
+tidyTest("tests take fast-check from tools/fast_check.ts, which makes inputs as long as they ask for", () => {
+  const direct = sourceFiles(["tests"]).filter(({ text }) => /from "fast-check";$/m.test(text));
+  assertEquals(direct.map(({ path }) => path), []);
+});
+
 /** What a program wrote has the form that it gives it. */
 function isGenerated({ path }: SourceFile): boolean {
   return path.endsWith("_pb.ts");
