@@ -66,6 +66,14 @@ async function snapshotOf(cluster: TestCluster): Promise<() => Promise<string>> 
   };
 }
 
+/** A reader of all data that has taken one page. Returns how it leaves. */
+async function slowReaderOf(cluster: TestCluster): Promise<() => void> {
+  const connection = await RawConnection.open(cluster.node(await cluster.waitForLeader()).address.clientPort);
+  await connection.request({ type: "DataRequest", mode: "leader" });
+  await connection.response();
+  return () => connection[Symbol.dispose]();
+}
+
 const USES: Readonly<Record<string, Use>> = {
   "1,000 watches resume 20,000 changes back": async (store) => {
     const { version } = await store.put("k", "v");
@@ -127,6 +135,17 @@ const USES: Readonly<Record<string, Use>> = {
         }
       });
       return `${(await store.cluster.status()).keyCount} still held`;
+    };
+  },
+  "two slow readers of 1,000,000 deleted keys leave": async (store, cluster) => {
+    await fill(store, 1_000);
+    const leaves = [await slowReaderOf(cluster), await slowReaderOf(cluster)];
+    await times(500, (i) => store.deleteRange({ prefix: `${i}/` }));
+    return async () => {
+      for (const leave of leaves.reverse()) {
+        leave();
+        for (let i = 0; i < 40; i++) await putSome(store);
+      }
     };
   },
   "a snapshot of 500,000 short pairs": async (store, cluster) => {

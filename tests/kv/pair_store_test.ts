@@ -1,28 +1,11 @@
 /** The pairs as a map, in order, and as captures see them; and the memory that they take. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "fast-check";
-import { ByteWriter, MAX_VALUE_BYTES, PAIR } from "../../packraft/mod.ts";
-import { digestOf } from "../../src/machine/mod.ts";
+import fc from "../../tools/fast_check.ts";
+import { MAX_VALUE_BYTES } from "../../packraft/mod.ts";
 import { OldData } from "../../src/kv/old_data.ts";
 import { PairStore, type SeenPair } from "../../src/kv/pair_store.ts";
 import { bytes } from "./commands.ts";
-
-function pairOf(key: string, value: Uint8Array): Uint8Array {
-  const writer = new ByteWriter();
-  PAIR.write(writer, { key: bytes(key), value });
-  return writer.finish();
-}
-
-function put(store: PairStore, key: string, value: Uint8Array | string): void {
-  const pair = pairOf(key, typeof value === "string" ? bytes(value) : value);
-  store.put(pair, digestOf(pair), 1);
-}
-
-function remove(store: PairStore, key: string): boolean {
-  return store.delete(bytes(key), NOW);
-}
-
-const NOW = { timeMs: 0, elapsedMs: 0, index: 0 };
+import { NOW, pairOf, put, putAll, remove } from "./pair_writes.ts";
 
 function hex(pairs: Iterable<SeenPair>): string[] {
   return Array.from(pairs, ({ bytes }) => bytes.toHex());
@@ -287,10 +270,6 @@ Deno.test("a capture that is dropped, halfway or before its beginning, ends with
   }
   assertEquals(store.captureCount, 0);
 });
-
-function putAll(store: PairStore, count: number, valueBytes: number): void {
-  for (let key = 0; key < count; key++) put(store, `${key}`, new Uint8Array(valueBytes));
-}
 
 Deno.test("what captures keep beyond one copy is counted while they need it, also if the pairs are deleted", () => {
   const oldData = new OldData<PairStore>();
