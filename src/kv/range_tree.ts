@@ -3,7 +3,7 @@
  *
  * It is an AVL tree in the order of the ranges' first keys. Each node also knows how far the ranges beneath it reach, so
  * a search leaves out every subtree that ends before the key. And it knows how far all of them reach, so a thousand
- * watchers of one prefix are found without a comparison for each. A range takes one node, however the ranges overlap. Strangers
+ * ranges that lie within each other are found without a comparison for each. A range takes one node, however the ranges overlap. Strangers
  * choose them, so neither memory nor depth may depend on their luck.
  *
  * @module
@@ -16,10 +16,10 @@ export interface KeyRange {
   readonly before: Uint8Array;
 }
 
-/** A range in a tree. Its owner keeps it, to remove it again. */
+/** A range in a tree. */
 export interface RangeNode<Value> extends KeyRange {
   readonly value: Value;
-  /** Orders the ranges that begin at the same key. */
+  /** Orders equal ranges. */
   readonly number: number;
   left: Subtree<Value>;
   right: Subtree<Value>;
@@ -54,6 +54,15 @@ export class RangeTree<Value> {
     };
     this.#root = withNode(this.#root, node);
     return node;
+  }
+
+  /** A node with exactly these bounds. */
+  find(range: KeyRange): RangeNode<Value> | undefined {
+    for (let node = this.#root; node !== undefined;) {
+      const order = compareRanges(range, node);
+      if (order === 0) return node;
+      node = order < 0 ? node.left : node.right;
+    }
   }
 
   remove(node: RangeNode<Value>): void {
@@ -122,7 +131,11 @@ function joined<Value>(left: Subtree<Value>, right: Subtree<Value>): Subtree<Val
 }
 
 function isBefore<Value>(a: RangeNode<Value>, b: RangeNode<Value>): boolean {
-  return (compareBytes(a.from, b.from) || a.number - b.number) < 0;
+  return (compareRanges(a, b) || a.number - b.number) < 0;
+}
+
+function compareRanges(a: KeyRange, b: KeyRange): number {
+  return compareBytes(a.from, b.from) || compareBytes(a.before, b.before);
 }
 
 function balanced<Value>(node: RangeNode<Value>): RangeNode<Value> {

@@ -4,14 +4,9 @@
  *
  * @module
  */
+import { removeWatcher, type Watcher, withWatcher } from "./audience.ts";
 import { keyIn } from "./pair_records.ts";
-import { RangeTree } from "./range_tree.ts";
-
-/** A watcher that hears of changes to keys that it may watch. */
-export interface Watcher {
-  /** The change at this position may concern the watcher. It must check, because two keys can have the same hash. */
-  touched(place: number): void;
-}
+import { type KeyRange, RangeTree } from "./range_tree.ts";
 
 /** How many bits of a hash are compared before any lookup. For most writes this is enough. */
 const MARK_BITS = 16;
@@ -40,10 +35,9 @@ export class KeyMarks {
 }
 
 export class WatchIndex {
-  readonly ranges = new RangeTree<Watcher>();
+  readonly #ranges = new RangeTree<Watcher>();
   readonly #marks: KeyMarks;
-  /** Most keys have one watcher. A set for it would double the memory that a watched key takes. */
-  readonly #byHash = new Map<number, Watcher | Set<Watcher>>();
+  readonly #byHash = new Map<number, Watcher>();
 
   /** @param marks the counts for all spaces */
   constructor(marks: KeyMarks) {
@@ -51,37 +45,44 @@ export class WatchIndex {
   }
 
   get isEmpty(): boolean {
-    return this.#byHash.size === 0 && this.ranges.isEmpty;
+    return this.#byHash.size === 0 && this.#ranges.isEmpty;
   }
 
   addKey(watcher: Watcher, hash: number): void {
-    const known = this.#byHash.get(hash);
-    if (known instanceof Set) known.add(watcher);
-    else this.#byHash.set(hash, known === undefined ? watcher : new Set([known, watcher]));
+    this.#byHash.set(hash, withWatcher(this.#byHash.get(hash), watcher));
     this.#marks.add(hash);
   }
 
   removeKey(watcher: Watcher, hash: number): void {
-    const known = this.#byHash.get(hash);
-    if (known instanceof Set) known.delete(watcher);
-    if (known instanceof Set ? known.size === 0 : known === watcher) this.#byHash.delete(hash);
+    if (!removeWatcher(this.#byHash.get(hash), watcher)) this.#byHash.delete(hash);
     this.#marks.remove(hash);
+  }
+
+  /** Equal ranges share a node. */
+  addRange(watcher: Watcher, range: KeyRange): void {
+    const known = this.#ranges.find(range);
+    if (known === undefined) return void this.#ranges.add(range, watcher);
+    const audience = withWatcher(known.value, watcher);
+    if (audience === known.value) return;
+    // With bounds of its own. Those of the first watcher would keep its whole request, also after it has gone.
+    this.#ranges.remove(known);
+    this.#ranges.add({ from: range.from.slice(), before: range.before.slice() }, audience);
+  }
+
+  removeRange(watcher: Watcher, range: KeyRange): void {
+    const known = this.#ranges.find(range);
+    if (known !== undefined && !removeWatcher(known.value, watcher)) this.#ranges.remove(known);
   }
 
   /** A key was written to. `pair` begins with the key, and `hash` is its hash. */
   touch(hash: number, pair: Uint8Array, place: number): void {
-    if (this.#marks.has(hash)) tell(this.#byHash.get(hash), place);
-    if (!this.ranges.isEmpty) this.ranges.forEachAt(keyIn(pair), (watcher) => watcher.touched(place));
+    if (this.#marks.has(hash)) this.#byHash.get(hash)?.touched(place);
+    if (!this.#ranges.isEmpty) this.#ranges.forEachAt(keyIn(pair), (watcher) => watcher.touched(place));
   }
 
   /** Something happened to the whole space. */
   touchAll(place: number): void {
-    for (const watchers of this.#byHash.values()) tell(watchers, place);
-    this.ranges.forEach((watcher) => watcher.touched(place));
+    for (const watcher of this.#byHash.values()) watcher.touched(place);
+    this.#ranges.forEach((watcher) => watcher.touched(place));
   }
-}
-
-function tell(watchers: Watcher | Set<Watcher> | undefined, place: number): void {
-  if (!(watchers instanceof Set)) return watchers?.touched(place);
-  for (const watcher of watchers) watcher.touched(place);
 }

@@ -5,12 +5,12 @@
  */
 import type { Watch } from "../../packraft/mod.ts";
 import type { Subscription } from "../machine/mod.ts";
+import type { Audience, Watcher } from "./audience.ts";
 import { type Change, ChangeLog, DROPPED, EXPIRED } from "./change_log.ts";
 import type { Moment } from "./leases.ts";
 import { NewsWriter } from "./news_writer.ts";
 import type { PairEnd } from "./pair_ends.ts";
-import type { RangeNode } from "./range_tree.ts";
-import { KeyMarks, type Watcher, WatchIndex } from "./watch_index.ts";
+import { KeyMarks, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
 
 /** How many changes that do not concern a watcher are skipped in one step. */
@@ -129,7 +129,7 @@ export class Watches {
     const watcher = new StoreWatcher(this, watch, keys, changed);
     const index = this.#indexes.get(watch.space) ?? this.#addIndex(watch.space);
     for (const hash of keys.hashes) index.addKey(watcher, hash);
-    watcher.ranges = keys.ranges.map((range) => index.ranges.add(range, watcher));
+    for (const range of keys.ranges) index.addRange(watcher, range);
     this.#watchers.add(watcher);
     return watcher;
   }
@@ -140,7 +140,7 @@ export class Watches {
     // One that watches only empty ranges is in no index, and its space may have none by now.
     if (!this.#watchers.delete(watcher) || index === undefined) return;
     for (const hash of watcher.keys.hashes) index.removeKey(watcher, hash);
-    for (const range of watcher.ranges) index.ranges.remove(range);
+    for (const range of watcher.keys.ranges) index.removeRange(watcher, range);
     if (!index.isEmpty) return;
     this.#indexes.delete(space);
     this.#generation++;
@@ -157,13 +157,13 @@ export class Watches {
 class StoreWatcher implements Watcher, Subscription {
   readonly watch: Watch;
   readonly keys: WatchedKeys;
-  /** Its ranges, as they stand in the index. */
-  ranges: readonly RangeNode<Watcher>[] = [];
   readonly #watches: Watches;
   readonly #changed: () => void;
   /** The first and the last change that may be news; -1 if there is none. */
   #from = -1;
   #upTo = -1;
+  /** Those that have told it of a change since it last looked. They may know of later ones. */
+  #audiences: Audience[] | undefined;
   /** Since the last pause. News in between does not count as one: the node takes many at once. */
   #passedCount = 0;
   #isGone = false;
@@ -190,7 +190,8 @@ class StoreWatcher implements Watcher, Subscription {
     return KEY_BYTES * this.watch.keys.length + RANGE_BYTES * this.watch.ranges.length;
   }
 
-  touched(place: number): void {
+  touched(place: number, audience?: Audience): void {
+    if (audience !== undefined) (this.#audiences ??= []).push(audience);
     this.#upTo = place;
     if (this.#from >= 0 || this.#isOver) return;
     this.#from = place;
@@ -202,6 +203,7 @@ class StoreWatcher implements Watcher, Subscription {
   }
 
   restart(goneUpTo: number): void {
+    this.#catchUp();
     this.#from = -1;
     if (this.#isOver || this.keys.afterVersion >= goneUpTo) return;
     this.#isGone = true;
@@ -212,6 +214,7 @@ class StoreWatcher implements Watcher, Subscription {
     if (this.#isOver) return undefined;
     const { log } = this.#watches;
     if (this.#isGone) return this.#last(log.goneUpTo);
+    this.#catchUp();
     while (this.#from >= 0 && this.#from <= this.#upTo) {
       if (this.#passedCount >= MAX_PASSED) {
         this.#passedCount = 0;
@@ -230,6 +233,11 @@ class StoreWatcher implements Watcher, Subscription {
   end(): void {
     this.#isOver = true;
     this.#watches.end(this);
+  }
+
+  #catchUp(): void {
+    for (const audience of this.#audiences ?? []) this.#upTo = Math.max(this.#upTo, audience.catchUp(this));
+    this.#audiences = undefined;
   }
 
   /** The news of one entry, or as much of it as fits into one message. */

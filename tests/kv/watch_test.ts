@@ -333,3 +333,35 @@ Deno.test("a watch of empty ranges is forgotten when it ends, also after the las
   machine.restore([], 5); // it wakes every watcher that it still has
   assertEquals([first?.calls, second?.calls, open?.calls], [0, 0, 1]);
 });
+
+Deno.test("watchers of the same keys each hear everything once, however they come, read and go", () => {
+  const kinds: readonly (readonly [keys: string, watch: Partial<Watch>])[] = [
+    ["a", { keys: [bytes("a"), bytes("a")] }],
+    ["ab", { ranges: [{ from: bytes("a"), before: bytes("c") }] }],
+    ["abc", { keys: [bytes("a"), bytes("c")], ranges: [{ from: bytes("a"), before: bytes("c") }] }],
+    ["abcd", {}],
+  ];
+  const step = fc.tuple(
+    fc.constantFrom("come", "set", "set", "read", "go"),
+    fc.nat(3),
+    fc.constantFrom(...kinds),
+  );
+  fc.assert(fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
+    const machine = new KeyValueMachine();
+    const all: { keys: string; watcher: Watcher; unread: string[] }[] = [];
+    const read = ({ watcher, unread }: typeof all[number]) => {
+      assertEquals([watcher.calls, watcher.take()], [Math.sign(unread.length), unread.splice(0)]);
+      watcher.calls = 0;
+    };
+    for (const [at, [deed, which, [keys, watch]]] of steps.entries()) {
+      if (deed === "come") all.push({ keys, watcher: new Watcher(machine, watch), unread: [] });
+      if (deed === "read") all.slice(which, which + 1).forEach(read);
+      if (deed === "go") all.splice(which, 1)[0]?.watcher.end();
+      if (deed !== "set") continue;
+      const key = "abcd".charAt(which);
+      apply(machine, at + 1, atomic([set(key)]));
+      for (const one of all) if (one.keys.includes(key)) one.unread.push(`${at + 1} set ${key}=`);
+    }
+    all.forEach(read);
+  }));
+});
