@@ -21,6 +21,8 @@ const PAIR_OVERHEAD_BYTES = 140;
 /** What the order of the keys takes for each, and how much of it is copied when a key comes or goes. */
 const ORDER_BYTES_PER_KEY = 8;
 const ORDER_PIECE_BYTES = LEAF_RECORDS * Uint32Array.BYTES_PER_ELEMENT;
+/** What the list of those pieces takes for each key. Captures share it until a key comes or goes. */
+const LIST_BYTES_PER_KEY = 1 / 4;
 /** The end of a capture hands over so many pairs itself. Most have fewer, and so count for the older one at once. */
 const HANDED_AT_END = 256;
 
@@ -55,6 +57,8 @@ export class Captures {
   readonly #open: Capture[] = [];
   /** Those that have ended and still keep something, and how far tidying has got in each. */
   readonly #ended: { readonly capture: Capture; readonly left: Iterator<[number, Kept]> }[] = [];
+  /** Those of both kinds that keep something. Of thousands of captures, most do not. */
+  readonly #keepers = new Set<Capture>();
   #epoch = 0;
 
   constructor(records: PairRecords) {
@@ -88,6 +92,7 @@ export class Captures {
   }
 
   keep(capture: Capture, record: number, kept: Kept): void {
+    if (capture.keptBytes === 0) this.#keepers.add(capture);
     capture.kept.set(record, kept);
     capture.keptBytes += this.#memoryOf(record, kept);
   }
@@ -95,13 +100,10 @@ export class Captures {
   /** What a capture sees in a record; undefined if the record still has that. */
   oldPairOf({ epoch }: Capture, record: number): KeptPair | undefined {
     if (this.#records.epochOf(record) < epoch) return undefined;
-    for (const keeper of this.#open) {
-      const pair = pairSeenIn(epoch, keeper, record);
-      if (pair !== undefined) return pair;
-    }
-    for (const { capture: keeper } of this.#ended) {
-      const pair = pairSeenIn(epoch, keeper, record);
-      if (pair !== undefined) return pair;
+    for (const keeper of this.#keepers) {
+      // It was replaced after this epoch began, and written before.
+      const kept = keeper.epoch < epoch ? undefined : keeper.kept.get(record);
+      if (typeof kept === "object" && kept.epoch < epoch) return kept;
     }
     throw new Error(`no capture keeps what record ${record} had before epoch ${epoch}`);
   }
@@ -116,7 +118,8 @@ export class Captures {
 
   /** Ends an open capture. This frees no bytes: its reader may still hold the last pair. */
   end(capture: Capture): void {
-    this.#open.splice(this.#open.indexOf(capture), 1);
+    this.#open.splice(this.#openBefore(capture), 1);
+    if (capture.keptBytes === 0) return;
     const heir = this.#heirOf(capture);
     if (heir !== undefined) {
       for (const [record, kept] of capture.kept.entries().take(HANDED_AT_END)) {
@@ -152,14 +155,25 @@ export class Captures {
     let copyBytes = 0;
     for (const [place, { keptBytes, counts }] of this.#open.entries()) {
       const changes = (this.#open[place + 1]?.counts.orderChanges ?? orderChanges) - counts.orderChanges;
-      heldBytes += keptBytes + Math.min(counts.pairCount * ORDER_BYTES_PER_KEY, changes * ORDER_PIECE_BYTES);
+      heldBytes += keptBytes + orderBytesOf(counts.pairCount, changes);
       copyBytes = Math.max(copyBytes, copyBytesOf(counts.pairCount, counts.contentBytes));
     }
     return { heldBytes, copyBytes };
   }
 
   #heirOf(ended: Capture): Capture | undefined {
-    return this.#open.findLast(({ epoch }) => epoch < ended.epoch);
+    return this.#open[this.#openBefore(ended) - 1];
+  }
+
+  /** How many open captures are older than this one. */
+  #openBefore({ epoch }: Capture): number {
+    let [low, high] = [0, this.#open.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#open[middle]?.epoch ?? epoch) < epoch) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** Returns whether the heir may see the pair, and so keeps it now. */
@@ -180,6 +194,7 @@ export class Captures {
   #forget(capture: Capture, record: number, kept: Kept): void {
     capture.kept.delete(record);
     capture.keptBytes -= this.#memoryOf(record, kept);
+    if (capture.keptBytes === 0) this.#keepers.delete(capture);
   }
 
   #memoryOf(record: number, kept: Kept): number {
@@ -187,10 +202,11 @@ export class Captures {
   }
 }
 
-/** What `keeper` has of a record, if that was written before `epoch` began, and replaced afterwards. */
-function pairSeenIn(epoch: number, keeper: Capture, record: number): KeptPair | undefined {
-  const kept = keeper.epoch < epoch ? undefined : keeper.kept.get(record);
-  return typeof kept === "object" && kept.epoch < epoch ? kept : undefined;
+/** What a capture alone has of the order, after so many keys have come or gone. */
+function orderBytesOf(pairCount: number, changes: number): number {
+  if (changes === 0) return 0;
+  const listBytes = Math.ceil(pairCount * LIST_BYTES_PER_KEY);
+  return Math.min(pairCount * ORDER_BYTES_PER_KEY, listBytes + changes * ORDER_PIECE_BYTES);
 }
 
 /** About how much memory a capture of these pairs holds after all have been replaced. */

@@ -1,9 +1,11 @@
 /** Captures that keep more than their end hands over: later writes do the rest. */
-import { assertEquals, assertGreater, assertLess } from "@std/assert";
+import { assertEquals, assertGreater, assertLess, assertStrictEquals } from "@std/assert";
+import { KeyOrder } from "../../src/kv/key_order.ts";
 import { OldData } from "../../src/kv/old_data.ts";
+import { PairRecords } from "../../src/kv/pair_records.ts";
 import { PairStore, type SeenPair } from "../../src/kv/pair_store.ts";
 import fc from "../../tools/fast_check.ts";
-import { put, putAll, remove } from "./pair_writes.ts";
+import { pairOf, put, putAll, remove } from "./pair_writes.ts";
 
 const KEYS = 600;
 const STEP = fc.record({
@@ -83,4 +85,15 @@ Deno.test("long old values do not pile up behind many short ones that wait to be
   assertGreater(oldData.untidy.size, 0);
   for (let round = 0; round < 20; round++) overwriteCaptured(long, 10, 100_000);
   assertLess(long.heldBytes, 3 * long.contentBytes);
+});
+
+Deno.test("captures share the order of the keys until it changes", () => {
+  const records = new PairRecords();
+  const order = new KeyOrder(records);
+  const add = (key: string) => order.append(records.add(pairOf(key, new Uint8Array()), 1, 0));
+  add("a");
+  const first = order.capture();
+  assertStrictEquals(order.capture(), first);
+  add("b");
+  assertEquals([first[0]?.count, order.capture()[0]?.count], [1, 2]);
 });
