@@ -97,6 +97,17 @@ const USES: Readonly<Record<string, Use>> = {
     await putSome(store);
     return () => times(200, (i) => store.deleteRange({ prefix: `${i}/` }));
   },
+  "atomics that replace ten ranges with 990 long keys": async (store) => {
+    await putSome(store);
+    return async () => {
+      for (const prefix of "abc") {
+        const atomic = store.atomic();
+        for (let i = 0; i < 10; i++) atomic.deleteRange({ prefix });
+        for (let i = 0; i < 990; i++) atomic.set(`${prefix}${i}`.padEnd(1_000), "v");
+        await atomic.commit();
+      }
+    };
+  },
   "500 leases end after one of 300,000 keys": async (store) => {
     const leases = await times(501, () => store.lease({ ttlMs: 600_000 }));
     await fill(store, 300, { lease: leases[0] });

@@ -20,7 +20,7 @@ import {
   versionstampOf,
 } from "../../packraft/mod.ts";
 import { digestOf } from "../machine/mod.ts";
-import { compareBytes, isBetween } from "../../packraft/byte_order.ts";
+import { isBetween } from "../../packraft/byte_order.ts";
 import { KeyMap } from "./key_map.ts";
 import { endAfter, type Leases, type Moment } from "./leases.ts";
 import { calculated, type EncodedValue, type Refusal } from "./numbers.ts";
@@ -114,9 +114,7 @@ export class AtomicPlan {
     let deletedCount = 0;
     for (const [at, step] of this.#steps.entries()) {
       if (step.kind === "deletePart") {
-        for (const part of this.#withoutSetAfter(at, step.part)) {
-          deletedCount += pairs.deletePart(part, Infinity, this.#now);
-        }
+        deletedCount += pairs.deletePart(step.part, Infinity, this.#now, (key) => this.#isSetInTheEnd(key));
       } else if (this.#isUndone(step.key, at)) continue;
       else if (step.kind === "put") this.#put(pairs, step);
       else deletedCount += pairs.delete(step.key, this.#now) ? 1 : 0;
@@ -124,20 +122,9 @@ export class AtomicPlan {
     return deletedCount;
   }
 
-  /** The rest of a range without the keys that later steps set. */
-  *#withoutSetAfter(at: number, { from, before }: Part): Generator<Part> {
-    const keys = this.#steps
-      .flatMap((step, later) =>
-        later > at && step.kind === "put" && !this.#isUndone(step.key, later) ? [step.key] : []
-      )
-      .filter((key) => isBetween(key, from, before))
-      .sort(compareBytes);
-    let next = from;
-    for (const key of keys) {
-      if (compareBytes(next, key) < 0) yield { from: next, before: key };
-      next = Uint8Array.of(...key, 0);
-    }
-    if (before.length === 0 || compareBytes(next, before) < 0) yield { from: next, before };
+  #isSetInTheEnd(key: Uint8Array): boolean {
+    const last = this.#stepOf?.get(key);
+    return last !== undefined && this.#steps[last]?.kind === "put" && !this.#isDeletedAfter(key, last);
   }
 
   #isUndone(key: Uint8Array, at: number): boolean {
@@ -228,5 +215,9 @@ const encoder = new TextEncoder();
 
 /** A key, followed by a versionstamp in the form of a tuple part. */
 function versionstamped(key: Uint8Array, version: number): Uint8Array {
-  return Uint8Array.of(...key, TEXT_PART, ...encoder.encode(versionstampOf(version)), PART_END);
+  const part = [TEXT_PART, ...encoder.encode(versionstampOf(version)), PART_END];
+  const stamped = new Uint8Array(key.length + part.length);
+  stamped.set(key);
+  stamped.set(part, key.length);
+  return stamped;
 }

@@ -16,6 +16,7 @@ export function weightOfCommand(command: Uint8Array): number {
   if (command[0] !== NO_PUT) return 1;
   switch (command[1]) {
     case STORE_COMMANDS.deleteSome.number:
+    case STORE_COMMANDS.dropSpace.number: // it goes through all leases of the space
       return MAX_DELETED_PAIRS;
     case STORE_COMMANDS.endLease.number:
       return REMOVED_AT_ONCE;

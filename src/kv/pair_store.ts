@@ -19,6 +19,8 @@ import type { SpaceChanges } from "./watches.ts";
 
 /** How many kept pairs a write frees at least, after a capture has ended. */
 const TIDIED_AT_ONCE = 16;
+/** A loaded pair gets its digest when it goes. Longer ones get it at once, or one delete might have to read gigabytes. */
+const MAX_UNDIGESTED_BYTES = 8 * 1024;
 
 /** A pair during a walk. */
 export interface SeenPair extends PairStamp {
@@ -187,11 +189,17 @@ export class PairStore {
     return record >= 0 && this.#remove(record, now);
   }
 
-  /** Removes the first pairs of a range, at most `limit`. Returns how many there were without those that had ended. */
-  deletePart(part: Part, limit: number, now: Moment): number {
+  /**
+   * Removes the first pairs of a range, at most `limit`. Returns how many there were without those that had ended.
+   *
+   * @param stays whether a key is left out
+   */
+  deletePart(part: Part, limit: number, now: Moment, stays?: (key: Uint8Array) => boolean): number {
     const records = this.#order.firstIn(this.#order.spanOf(part.from, part.before), limit);
     let count = 0;
-    for (const record of records) if (this.#remove(record, now)) count++;
+    for (const record of records) {
+      if (stays?.(this.#records.keyOf(record)) !== true && this.#remove(record, now)) count++;
+    }
     return count;
   }
 
@@ -251,6 +259,7 @@ export class PairStore {
     this.#index.add(this.#index.hashOf(bytes, keyStart, keyLength), record);
     this.#order.append(record);
     this.#stamp(record, version, encoding, end);
+    if (sizeBytes > MAX_UNDIGESTED_BYTES) this.#records.digestOf(record);
     loading.last = record;
     this.#size++;
     this.#contentBytes += contentBytesOf(sizeBytes, keyLength);

@@ -113,6 +113,7 @@ const ALL = { space: "", from: new Uint8Array(), before: new Uint8Array() };
 const sets = (count: number) => atomic(Array.from({ length: count }, (_, i) => mutation("set", `${i}`)));
 const BATCHES: readonly [string, Uint8Array, number[]][] = [
   ["deletes of a range", commandOf("deleteSome", ALL), [1, 1, 1, 1]],
+  ["drops of a database", commandOf("dropSpace", { space: "d" }), [1, 1, 1, 1]],
   ["atomics that delete a range", atomic([mutation("deleteRange", "")]), [1, 1, 1, 1]],
   ["ends of leases", commandOf("endLease", { lease: 1 }), [1, 1, 1, 1]],
   ["atomics of 1,000 keys", sets(1_000), [1, 1, 1, 1]],
