@@ -5,17 +5,19 @@
  *
  * @module
  */
+import { ChunkedList } from "./chunked_list.ts";
 import type { Entry } from "./types.ts";
 
 /** About how much memory a loaded entry takes besides its data. */
 export const ENTRY_OVERHEAD_BYTES = 128;
 
 export class EntryList {
-  #indexes: number[] = [];
-  #terms: number[] = [];
-  #dataBytes: number[] = [];
+  readonly #indexes = new ChunkedList<number>();
+  readonly #terms = new ChunkedList<number>();
+  readonly #dataBytes = new ChunkedList<number>();
   /** Undefined at the first `#unloadedCount` places. */
-  #entries: (Entry | undefined)[] = [];
+  readonly #entries = new ChunkedList<Entry | undefined>();
+  readonly #rows = [this.#indexes, this.#terms, this.#dataBytes, this.#entries];
   #unloadedCount = 0;
   #loadedBytes = 0;
 
@@ -47,21 +49,21 @@ export class EntryList {
 
   /** The entry at `place`, from 0; undefined outside, and where it is unloaded. */
   at(place: number): Entry | undefined {
-    return this.#entries[place];
+    return this.#entries.at(place);
   }
 
   /** The index with which the entry at `place` begins; undefined outside. */
   indexAt(place: number): number | undefined {
-    return this.#indexes[place];
+    return this.#indexes.at(place);
   }
 
   termAt(place: number): number | undefined {
-    return this.#terms[place];
+    return this.#terms.at(place);
   }
 
   /** How many bytes of data the entry at `place` has: 0 outside. */
   dataBytesAt(place: number): number {
-    return this.#dataBytes[place] ?? 0;
+    return this.#dataBytes.at(place) ?? 0;
   }
 
   /** The place of the entry that has `index`. There must be one. */
@@ -70,13 +72,13 @@ export class EntryList {
     // Nearly always it is one of the last. So the search begins there, and goes back in ever longer steps.
     let high = indexes.length - 1;
     let low = high;
-    for (let step = 1; low > 0 && (indexes[low] ?? 0) > index; step *= 2) {
+    for (let step = 1; low > 0 && (indexes.at(low) ?? 0) > index; step *= 2) {
       high = low - 1;
       low = Math.max(0, low - step);
     }
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if ((indexes[middle] ?? Infinity) <= index) low = middle;
+      if ((indexes.at(middle) ?? Infinity) <= index) low = middle;
       else high = middle - 1;
     }
     return low;
@@ -84,7 +86,11 @@ export class EntryList {
 
   /** Those from place `start` to before `end`: as many of them as are loaded. */
   slice(start: number, end: number): Entry[] {
-    return this.#entries.slice(Math.max(start, this.#unloadedCount), end) as Entry[];
+    const entries: Entry[] = [];
+    for (let place = Math.max(start, this.#unloadedCount); place < Math.min(end, this.length); place++) {
+      entries.push(this.#entries.at(place) as Entry);
+    }
+    return entries;
   }
 
   /** Unloads the oldest entry that is loaded. There must be one. */
@@ -97,23 +103,19 @@ export class EntryList {
     if (count >= this.length) return;
     this.#unloadedCount = Math.min(this.#unloadedCount, count);
     for (let place = count; place < this.length; place++) this.#letGo(place);
-    for (const row of [this.#indexes, this.#terms, this.#dataBytes, this.#entries]) row.length = count;
+    for (const row of this.#rows) row.truncate(count);
   }
 
   /** Removes the first `count`. */
   dropFirst(count: number): void {
     while (this.#unloadedCount < count) this.unloadOldest();
     this.#unloadedCount -= count;
-    // New arrays: the old ones would keep their memory if only their front were cut off.
-    this.#indexes = this.#indexes.slice(count);
-    this.#terms = this.#terms.slice(count);
-    this.#dataBytes = this.#dataBytes.slice(count);
-    this.#entries = this.#entries.slice(count);
+    for (const row of this.#rows) row.dropFirst(count);
   }
 
   #letGo(place: number): void {
-    if (this.#entries[place] === undefined) return;
-    this.#entries[place] = undefined;
+    if (this.#entries.at(place) === undefined) return;
+    this.#entries.set(place, undefined);
     this.#loadedBytes -= this.dataBytesAt(place) + ENTRY_OVERHEAD_BYTES;
   }
 }

@@ -60,9 +60,9 @@ export class EntryPlaces {
     });
   }
 
-  /** Forgets a segment. */
-  forget(path: string): void {
-    this.#stretches = this.#stretches.filter((stretch) => stretch.path !== path);
+  /** Forgets segments. */
+  forget(paths: ReadonlySet<string>): void {
+    this.#stretches = this.#stretches.filter(({ path }) => !paths.has(path));
   }
 
   /** The entries that have an index after `after`, up to `upTo`: all of them, or why not. */

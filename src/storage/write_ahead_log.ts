@@ -235,8 +235,8 @@ export class WriteAheadLog {
     const followers = [...this.#closed.slice(1), this.#current];
     const kept = followers.findIndex((next) => next === undefined || next.firstIndex > index + 1);
     const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
+    this.#places.forget(new Set(dropped.map(({ path }) => path)));
     for (const { path } of dropped) {
-      this.#places.forget(path);
       guard.removeIfPossible(() => fileSystem.remove(path, { isGarbage: true }));
     }
   }
