@@ -9,7 +9,7 @@
 import type { ClientRequest } from "../../packraft/mod.ts";
 import { tupleIn } from "../encodings/mod.ts";
 import type { Identity, Scope } from "./identity.ts";
-import { type Lack, lackFor, type PairsOfLease } from "./request_rights.ts";
+import { type Lack, lackFor, MAX_LEASED_KEYS, type PairsOfLease } from "./request_rights.ts";
 
 /** What a caller shows to prove its identity. */
 export interface Credentials {
@@ -122,11 +122,20 @@ export const UNAUTHENTICATED: AccessRefusal = {
 };
 
 /** The refusal for an identity that lacks a role or a scope. */
-export function forbidden({ name, role, scopes }: Identity, lack: Lack): AccessRefusal {
-  const message = lack.lacks === "role"
-    ? `${name} has the role ${role}, and this needs ${lack.needed}`
-    : `${name} may only use ${scopes === "everywhere" ? "everything" : textOfAll(scopes)}`;
-  return { code: "forbidden", message };
+export function forbidden(identity: Identity, lack: Lack): AccessRefusal {
+  return { code: "forbidden", message: `${identity.name} ${textOfLack(identity, lack)}` };
+}
+
+function textOfLack({ role, scopes }: Identity, lack: Lack): string {
+  switch (lack.lacks) {
+    case "role":
+      return `has the role ${role}, and this needs ${lack.needed}`;
+    case "scope":
+      return `may only use ${scopes === "everywhere" ? "everything" : textOfAll(scopes)}`;
+    case "smallerLeases":
+      return `is limited to some keys, so the leases of one request may have ${MAX_LEASED_KEYS} keys, ` +
+        "and these have more; use fewer or smaller leases";
+  }
 }
 
 /** A hash that no token has: it is too short. */

@@ -85,8 +85,13 @@ export const ALL_KEYS: KeyRange = { from: new Uint8Array(), before: new Uint8Arr
 function prefixIn({ space, prefix }: Scope, wanted: string): Uint8Array | undefined {
   if (space === wanted) return prefix;
   // Whoever may write a plain key may take the lock of that name.
-  return space === "" && wanted === LOCK_DATABASE ? startOfText(prefix) : undefined;
+  if (space !== "" || wanted !== LOCK_DATABASE) return undefined;
+  if (!lockPrefixes.has(prefix)) lockPrefixes.set(prefix, startOfText(prefix));
+  return lockPrefixes.get(prefix);
 }
+
+/** Made once: a renewal asks for them with each key of its lease. */
+const lockPrefixes = new WeakMap<Uint8Array, Uint8Array>();
 
 const TEXT = 0x02, ESCAPED = 0xff;
 

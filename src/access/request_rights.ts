@@ -46,8 +46,14 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   ConsoleRequest: "admin",
 };
 
-/** Why a request is refused: the role is too low, or some of its keys are in no scope of the identity. */
-export type Lack = { readonly lacks: "role"; readonly needed: Role } | { readonly lacks: "scope" };
+/**
+ * Why a request is refused: the role is too low, some of its keys are in no scope of the identity, or its leases have
+ * too many keys to tell.
+ */
+export type Lack =
+  | { readonly lacks: "role"; readonly needed: Role }
+  | { readonly lacks: "scope" }
+  | { readonly lacks: "smallerLeases" };
 
 /** A key that goes when a lease ends. */
 export interface LeasedKey {
@@ -58,8 +64,8 @@ export interface LeasedKey {
 /** Gives all that goes with a lease. */
 export type PairsOfLease = (lease: number) => Iterable<LeasedKey>;
 
-/** Checking more keys than this at each renewal would keep others waiting. */
-const MAX_LEASED_KEYS = 10_000;
+/** Checking more keys than this for one request would keep others waiting. */
+export const MAX_LEASED_KEYS = 10_000;
 
 /** What an identity lacks for a request; undefined if it may do it. */
 export function lackFor(
@@ -69,15 +75,41 @@ export function lackFor(
 ): Lack | undefined {
   const needed = ROLE_FOR[request.type];
   if (!hasRole(identity, needed)) return { lacks: "role", needed };
-  if (identity.scopes === "everywhere" || holdsAllOf(identity, request, pairsOfLease)) return undefined;
-  return { lacks: "scope" };
+  if (identity.scopes === "everywhere") return undefined;
+  const leases = pairsOfLease && new LeaseCheck(identity, pairsOfLease);
+  if (holdsAllOf(identity, request, leases)) return undefined;
+  return { lacks: leases?.hasGivenUp === true ? "smallerLeases" : "scope" };
 }
 
-function holdsAllOf(
-  identity: Identity,
-  request: ClientRequest,
-  pairsOfLease: PairsOfLease | undefined,
-): boolean {
+/**
+ * Checks the leases of one request. The number of a lease can be guessed. So an identity that is limited to scopes may
+ * use one only if nothing else goes with it: ending it would remove what others have set.
+ */
+class LeaseCheck {
+  readonly #identity: Identity;
+  readonly #pairsOfLease: PairsOfLease;
+  #keyCount = 0;
+
+  constructor(identity: Identity, pairsOfLease: PairsOfLease) {
+    this.#identity = identity;
+    this.#pairsOfLease = pairsOfLease;
+  }
+
+  get hasGivenUp(): boolean {
+    return this.#keyCount > MAX_LEASED_KEYS;
+  }
+
+  holds(lease: number): boolean {
+    for (const { space, key } of this.#pairsOfLease(lease)) {
+      this.#keyCount++;
+      if (this.hasGivenUp || !holdsKey(this.#identity, space, key)) return false;
+    }
+    return true;
+  }
+}
+
+/** @param leases undefined if the cluster replicates something else than keys */
+function holdsAllOf(identity: Identity, request: ClientRequest, leases: LeaseCheck | undefined): boolean {
   switch (request.type) {
     case "GetRequest":
     case "PutRequest":
@@ -88,16 +120,16 @@ function holdsAllOf(
     case "DataRequest":
       return holdsRange(identity, "", ALL_KEYS);
     case "SubmitRequest":
-      return pairsOfLease !== undefined && holdsCommand(identity, request.command, pairsOfLease);
+      return leases !== undefined && holdsCommand(identity, request.command, leases);
     case "QueryRequest":
     case "SubscribeRequest":
-      return pairsOfLease !== undefined && holdsQuestion(identity, request.question);
+      return leases !== undefined && holdsQuestion(identity, request.question);
     default:
       return true;
   }
 }
 
-function holdsCommand(identity: Identity, command: Uint8Array, pairsOfLease: PairsOfLease): boolean {
+function holdsCommand(identity: Identity, command: Uint8Array, leases: LeaseCheck): boolean {
   const reader = new ByteReader(command);
   if (command[0] !== 0) return holdsKey(identity, "", readOrNothing(reader, KEY) ?? NOTHING);
   reader.u8();
@@ -108,7 +140,7 @@ function holdsCommand(identity: Identity, command: Uint8Array, pairsOfLease: Pai
       return holds(
         reader,
         STORE_COMMANDS.atomic.schema,
-        (atomic) => holdsAtomic(identity, atomic, pairsOfLease),
+        (atomic) => holdsAtomic(identity, atomic, leases),
       );
     case STORE_COMMANDS.deleteSome.number: {
       const { schema } = STORE_COMMANDS.deleteSome;
@@ -123,7 +155,7 @@ function holdsCommand(identity: Identity, command: Uint8Array, pairsOfLease: Pai
     case STORE_COMMANDS.renewLease.number:
     case STORE_COMMANDS.endLease.number: {
       const { schema } = STORE_COMMANDS.endLease;
-      return holds(reader, schema, ({ lease }) => holdsLease(identity, pairsOfLease(lease)));
+      return holds(reader, schema, ({ lease }) => leases.holds(lease));
     }
     default:
       return false;
@@ -146,31 +178,21 @@ function holdsQuestion(identity: Identity, question: Uint8Array): boolean {
   }
 }
 
-/**
- * The number of a lease can be guessed. So an identity that is limited to scopes may use one only if nothing else goes
- * with it: ending it would remove what others have set.
- */
-function holdsLease(identity: Identity, pairs: Iterable<LeasedKey>): boolean {
-  let left = MAX_LEASED_KEYS;
-  for (const { space, key } of pairs) if (left-- === 0 || !holdsKey(identity, space, key)) return false;
-  return true;
-}
-
 /** Whether the scopes of an identity hold every key that an atomic checks or changes, and what its leases hold. */
 function holdsAtomic(
   identity: Identity,
   { space, checks, mutations }: Atomic,
-  pairsOfLease: PairsOfLease,
+  leases: LeaseCheck,
 ): boolean {
-  const leases = new Set(mutations.map(({ lease }) => lease));
-  leases.delete(0);
+  const named = new Set(mutations.map(({ lease }) => lease));
+  named.delete(0);
   return checks.every(({ key }) => holdsKey(identity, space, key)) &&
     mutations.every(({ kind, key, before }) =>
       kind === "deleteRange"
         ? holdsRange(identity, space, { from: key, before })
         : holdsKey(identity, space, key)
     ) &&
-    [...leases].every((lease) => holdsLease(identity, pairsOfLease(lease)));
+    [...named].every((lease) => leases.holds(lease));
 }
 
 function holdsRead(identity: Identity, { space, ranges }: Pick<Read, "space"> & Ranges): boolean {

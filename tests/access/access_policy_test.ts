@@ -236,6 +236,21 @@ Deno.test("who is limited to scopes touches no lease that holds what is elsewher
   assertEquals(codesFor(3), ["forbidden", "forbidden", "forbidden"]);
 });
 
+Deno.test("all leases of a request share the limit of keys that are checked, and the refusal names it", () => {
+  const thousand = Array.from({ length: 1_000 }, () => ({ space: "", key: bytes("shop/a") }));
+  const refusalFor = (length: number) => {
+    const mutations = Array.from({ length }, (_, at) => ({ ...mutation("set", "shop/1"), lease: at + 1 }));
+    const request = commandOf("atomic", { space: "", checks: [], mutations });
+    return policyWith(SHOP).refusalOf(SHOP, request, () => thousand)?.message;
+  };
+  assertEquals(refusalFor(10), undefined);
+  assertEquals(
+    refusalFor(11),
+    `${SHOP.name} is limited to some keys, so the leases of one request may have 10000 keys, and these have more; ` +
+      "use fewer or smaller leases",
+  );
+});
+
 Deno.test("the end of a prefix of the largest bytes is the end of all keys", () => {
   const top: Grant = { ...SHOP, scopes: [{ space: "", prefix: Uint8Array.of(0xff, 0xff) }] };
   const read = (before: Uint8Array) =>
