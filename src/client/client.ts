@@ -147,7 +147,8 @@ export class DraftyClient {
    * the answer of the machine, and the index of the entry.
    *
    * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `isUrgent` a command goes before
-   * those that wait: use it for a sign of life.
+   * those that wait: use it for a sign of life. Do not use it in a program that may run again under the same
+   * `clientId`: its writes would get other sequences then.
    */
   submit(
     command: Uint8Array | string,
