@@ -18,6 +18,8 @@ import type { NodeId } from "./types.ts";
 
 /** The most entries in one request; the wire allows no more. */
 const MAX_ENTRIES = 16_384;
+/** The most that are read from the disk for one. That takes about 2 ms. */
+const MAX_UNLOADED_ENTRIES = 1_024;
 /**
  * With this many requests under way, the leader reads one more from the disk in each turn. Reading a whole window at
  * once would hold up everything else; and with a small window a distant follower would never catch up.
@@ -65,8 +67,9 @@ function sendAppend(state: ServerState, leader: Leader, to: NodeId, progress: Pr
   const fits = progress.mode !== "snapshot" &&
     !state.rules.needsSnapshot(progress.nextIndex, state.log.base.index);
   const prevLogIndex = fits ? state.rules.prevLogIndexFor(progress.nextIndex) : 0;
+  const maxEntries = progress.nextIndex > state.log.loadedAfter ? MAX_ENTRIES : MAX_UNLOADED_ENTRIES;
   const span = fits && hasEntriesToSend(state, progress)
-    ? state.log.spanOfBytes(progress.nextIndex, state.options.maxAppendBytes, MAX_ENTRIES)
+    ? state.log.spanOfBytes(progress.nextIndex, state.options.maxAppendBytes, maxEntries)
     : undefined;
   const entries = span === undefined ? [] : state.log.slice(progress.nextIndex - 1, span.upTo);
   const isAsking = span !== undefined || wantsAnswer(state, leader, to, progress);

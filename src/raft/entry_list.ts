@@ -84,6 +84,17 @@ export class EntryList {
     return low;
   }
 
+  /** How many entries have a term up to `term`. Terms never fall along a log. */
+  countUpToTerm(term: number): number {
+    let [low, high] = [0, this.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#terms.at(middle) ?? Infinity) <= term) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
   /** Those from place `start` to before `end`: as many of them as are loaded. */
   slice(start: number, end: number): Entry[] {
     const entries: Entry[] = [];

@@ -183,20 +183,21 @@ export class RaftLog {
     return index;
   }
 
-  /** The first index held that has the same term as the entry at `index`, without a gap in between. */
+  /** The first index held that has the same term as the entry at `index`. */
   firstIndexOfTermAt(index: number): number {
     if (!this.#isHeld(index)) return index;
-    let place = this.#entries.placeOf(index);
-    const term = this.#entries.termAt(place);
-    while (place > 0 && this.#entries.termAt(place - 1) === term) place--;
-    return this.#entries.indexAt(place) ?? index;
+    return this.#endOfTerm((this.termAt(index) ?? 0) - 1) + 1;
   }
 
-  /** The last index held, at or before `upTo`, whose entry has `term`, or 0. Terms never fall along a log. */
+  /** The last index held, at or before `upTo`, whose entry has `term`, or 0. */
   lastIndexOfTerm(term: number, upTo: number): number {
-    let index = Math.min(upTo, this.lastIndex);
-    while (index > this.#base.index && (this.termAt(index) ?? 0) > term) index = this.beginningOf(index) - 1;
+    const index = Math.min(upTo, this.#endOfTerm(term));
     return this.termAt(index) === term ? index : 0;
+  }
+
+  /** Where the entries end that have this term or an earlier one; the base if there are none. */
+  #endOfTerm(term: number): number {
+    return this.#indexBefore(this.#entries.countUpToTerm(term));
   }
 
   /** Where the entries before `place` end. */

@@ -296,6 +296,17 @@ Deno.test("a request holds no more entries than the wire allows, however small t
   assertEquals(toNode2(leader.take()), [[1, 16_384], [16_385, 3_616]]);
 });
 
+Deno.test("one turn reads 2,048 short entries from the disk for a follower, however many it lacks", () => {
+  const leader = leaderOf(VOTERS, 1, [], { loadedLogBytes: 0 });
+  const proposals = Array.from({ length: 5_000 }, (_, token) => ({ token, data: new Uint8Array() }));
+  leader.step({ kind: "propose", proposals });
+  leader.settle();
+  leader.receiveDurably(3, appendResponse({ term: 1, matchIndex: 5_001 }));
+  leader.wait(1); // now it unloads them
+  const { messages } = leader.receiveDurably(2, appendResponse({ term: 1, matchIndex: 1 }));
+  assertEquals(messages.map(({ unloadedUpTo }) => unloadedUpTo), [1_025, 2_049]);
+});
+
 Deno.test("a delayed acknowledgement takes nothing back", () => {
   const leader = leaderInPipeline();
   proposeEach(leader, 4);
