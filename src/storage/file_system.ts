@@ -92,6 +92,14 @@ export interface DirectoryLock {
   close(): void;
 }
 
+/** What lets a large file go without holding up the node. */
+export interface Removal {
+  /** Nobody waits for it, and the name is never used again. The file may then go later, and stays if that fails. */
+  readonly isGarbage?: boolean;
+  /** Nobody needs its content, not even whoever has it open. The name goes at once, and its room may be free later. */
+  readonly isUnfinished?: boolean;
+}
+
 export interface FileSystem {
   /**
    * Creates a directory and its missing parents, mode 0700, and syncs the parent directories; where it is
@@ -124,11 +132,7 @@ export interface FileSystem {
   /** Opens a file for appending; `create` makes a new one (mode 0600) and fails with `exists` if it is there. */
   openAppend(path: string, options: { create: boolean }): AppendFile;
   rename(from: string, to: string): void;
-  /**
-   * With `isGarbage` nobody waits for it, and the name is never used again: the file may then go a little later, and
-   * stays if that fails.
-   */
-  remove(path: string, options?: { isGarbage: boolean }): void;
+  remove(path: string, options?: Removal): void;
   /** Makes creations, renames and removals in a directory durable (`fsync` on the directory). */
   syncDirectory(path: string): void;
   /**

@@ -70,7 +70,9 @@ export class UnfinishedFile {
   discard(): void {
     this.#close();
     if (!this.#place.guard.hasFailed) {
-      this.#place.guard.removeIfPossible(() => this.#place.fileSystem.remove(this.path));
+      this.#place.guard.removeIfPossible(() =>
+        this.#place.fileSystem.remove(this.path, { isUnfinished: true })
+      );
     }
   }
 

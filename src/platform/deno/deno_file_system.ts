@@ -10,10 +10,11 @@ import {
   FileSystemError,
   type FileSystemErrorCode,
   type ReadFile,
+  type Removal,
 } from "../../storage/file_system.ts";
 import { crc32 } from "../../../packraft/crc32.ts";
 import { decodeLockText, LOCK_FILE_NAME, LockNotes } from "../../storage/lock_file.ts";
-import { GarbageFiles } from "./garbage_files.ts";
+import { GarbageFiles, removeUnfinished } from "./garbage_files.ts";
 import { RenamedFile } from "./renamed_file.ts";
 
 const FILE_MODE = 0o600;
@@ -89,7 +90,7 @@ export class DenoFileSystem implements FileSystem {
     return attempt(
       "open",
       path,
-      () => new DenoReadFile(path, this.#renamed.take(path) ?? Deno.openSync(path)),
+      () => new DenoReadFile(path, this.#renamed.take(path) ?? Deno.openSync(path), this.#garbage),
     );
   }
 
@@ -128,9 +129,13 @@ export class DenoFileSystem implements FileSystem {
     });
   }
 
-  remove(path: string, { isGarbage } = { isGarbage: false }): void {
+  remove(path: string, { isGarbage, isUnfinished }: Removal = {}): void {
     this.#renamed.take(path)?.close();
-    attempt("remove", path, () => isGarbage ? this.#garbage.remove(path) : Deno.removeSync(path));
+    attempt("remove", path, () => {
+      if (isGarbage) this.#garbage.remove(path);
+      else if (isUnfinished) removeUnfinished(path);
+      else Deno.removeSync(path);
+    });
   }
 
   syncDirectory(path: string): void {
@@ -232,13 +237,16 @@ class DenoReadFile implements ReadFile {
   readonly path: string;
   readonly sizeBytes: number;
   readonly #file: Deno.FsFile;
+  readonly #garbage: GarbageFiles;
   /** The position of the next read without a seek. */
   #position = 0;
 
-  constructor(path: string, file: Deno.FsFile) {
+  constructor(path: string, file: Deno.FsFile, garbage: GarbageFiles) {
     this.path = path;
     this.#file = file;
+    this.#garbage = garbage;
     this.sizeBytes = statOrClose(file).size;
+    garbage.noteOpened(path);
   }
 
   read(offset: number, into: Uint8Array): number {
@@ -257,6 +265,7 @@ class DenoReadFile implements ReadFile {
 
   close(): void {
     this.#file.close();
+    this.#garbage.noteClosed(this.path);
   }
 }
 

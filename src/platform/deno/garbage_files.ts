@@ -2,6 +2,9 @@
  * Removes large files beside the event loop. The kernel needs about half a millisecond for each megabyte that it frees.
  * After a snapshot of some hundred megabytes a leader would stand still for longer than its followers wait.
  *
+ * The kernel frees a file when its name and its last descriptor are gone. So that must not be a `close`, which cannot
+ * run beside the loop.
+ *
  * @module
  */
 
@@ -11,17 +14,37 @@ const LARGE_BYTES = 4 * 1024 * 1024;
 export class GarbageFiles {
   /** The oldest first, which is being removed. They go in order, so that whoever looks sees a log without a gap. */
   readonly #paths = new Set<string>();
+  /** How many readers each file has. */
+  readonly #readers = new Map<string, number>();
+  /** Those that go after their last reader: an old snapshot that a follower is still being sent. */
+  readonly #stillRead = new Set<string>();
 
   remove(path: string): void {
+    if (this.#readers.has(path) && isLarge(path)) this.#stillRead.add(path);
+    else if (this.#paths.size === 0 && !isLarge(path)) Deno.removeSync(path);
+    else this.#removeLater(path);
+  }
+
+  noteOpened(path: string): void {
+    this.#readers.set(path, (this.#readers.get(path) ?? 0) + 1);
+  }
+
+  noteClosed(path: string): void {
+    const left = (this.#readers.get(path) ?? 0) - 1;
+    if (left > 0) return void this.#readers.set(path, left);
+    this.#readers.delete(path);
+    if (this.#stillRead.delete(path)) this.#removeLater(path);
+  }
+
+  #removeLater(path: string): void {
     const isIdle = this.#paths.size === 0;
-    if (isIdle && Deno.lstatSync(path).size < LARGE_BYTES) return Deno.removeSync(path);
     this.#paths.add(path);
     if (isIdle) void this.#removeInTurn();
   }
 
   /** Removes what is left, now. */
   finish(): void {
-    for (const path of this.#paths) {
+    for (const path of [...this.#paths, ...this.#stillRead]) {
       try {
         Deno.removeSync(path);
       } catch {
@@ -29,6 +52,7 @@ export class GarbageFiles {
       }
     }
     this.#paths.clear();
+    this.#stillRead.clear();
   }
 
   async #removeInTurn(): Promise<void> {
@@ -37,4 +61,26 @@ export class GarbageFiles {
       this.#paths.delete(path);
     }
   }
+}
+
+/** Removes the name at once, because the next attempt may need it. The content is cut away beside the loop. */
+export function removeUnfinished(path: string): void {
+  const file = isLarge(path) ? openIfPossible(path) : undefined;
+  try {
+    Deno.removeSync(path);
+  } finally {
+    void file?.truncate().catch(() => {}).then(() => file.close()); // if that fails, to close it frees it too
+  }
+}
+
+function openIfPossible(path: string): Deno.FsFile | undefined {
+  try {
+    return Deno.openSync(path, { write: true });
+  } catch {
+    return undefined; // no descriptor is left, and the file must go all the same
+  }
+}
+
+function isLarge(path: string): boolean {
+  return Deno.lstatSync(path).size >= LARGE_BYTES;
 }

@@ -443,11 +443,13 @@ test(
   lackingRun,
 );
 
+const LARGE_BYTES = 8 * 1024 * 1024;
+
 test("large garbage goes beside the event loop, at the latest with the lock", async (directory) => {
   const lock = fileSystem.lock(directory);
   const throwAway = (...names: string[]) => {
     for (const name of names) {
-      Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(8 * 1024 * 1024));
+      Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
       fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
     }
   };
@@ -460,4 +462,36 @@ test("large garbage goes beside the event loop, at the latest with the lock", as
   throwAway("c", "d");
   lock.close();
   assertEquals(fileSystem.list(directory), before);
+});
+
+test("large garbage keeps its name while it is read, so that no close has to free it", async (directory) => {
+  const lock = fileSystem.lock(directory);
+  const exists = (name: string) => fileSystem.list(directory).includes(name);
+  const throwAway = (name: string, readerCount: number) => {
+    Deno.writeFileSync(`${directory}/${name}`, new Uint8Array(LARGE_BYTES));
+    const readers = Array.from({ length: readerCount }, () => fileSystem.openRead(`${directory}/${name}`));
+    fileSystem.remove(`${directory}/${name}`, { isGarbage: true });
+    return readers;
+  };
+  const [first, second, other] = [...throwAway("a", 2), ...throwAway("b", 1)];
+  first?.close();
+  throwAway("later", 0);
+  await eventually("later garbage to go", 20_000, () => !exists("later"));
+  assertEquals([exists("a"), exists("b")], [true, true]);
+
+  second?.close();
+  await eventually("it to go after its last reader", 20_000, () => !exists("a"));
+  lock.close();
+  assertEquals(exists("b"), false);
+  other?.close();
+});
+
+test("a large unfinished file is emptied later, and a new one of its name is not", async (directory) => {
+  const path = `${directory}/a.tmp`;
+  Deno.writeFileSync(path, new Uint8Array(LARGE_BYTES));
+  using old = Deno.openSync(path);
+  fileSystem.remove(path, { isUnfinished: true });
+  Deno.writeTextFileSync(path, "new", { createNew: true });
+  await eventually("it to be empty", 20_000, () => old.statSync().size === 0);
+  assertEquals(Deno.readTextFileSync(path), "new");
 });
