@@ -55,10 +55,9 @@ export class ReadRequests<Asker> {
     if (request.type !== "QueryRequest" && store.ownRequests === undefined) {
       return answer(asker, [unknownToMachine(store.machine.name)]);
     }
-    const read = this.#copyOf(request);
-    if (read.mode === "stale") return this.#answerStale(asker, read);
+    if (request.mode === "stale") return this.#answerStale(asker, this.#copyOf(request));
     const refusal = refusalOfMore();
-    if (refusal === undefined) this.#queue.add(asker, read);
+    if (refusal === undefined) this.#queue.add(asker, this.#copyOf(request));
     else answer(asker, [refusal]);
   }
 
@@ -88,7 +87,8 @@ export class ReadRequests<Asker> {
   }
 
   #copyOf(read: Read): Read {
-    if (read.type === "DataRequest") return read;
+    // A stale get does not wait. Many of their keys between those that do would let each of these keep a whole buffer.
+    if (read.type === "DataRequest" || (read.type === "GetRequest" && read.mode === "stale")) return read;
     return read.type === "GetRequest"
       ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode }
       : { type: read.type, question: read.question.slice(), mode: read.mode };
