@@ -62,6 +62,7 @@ export class Consoles<Visitor extends object> {
   readonly #node: ConsoleNode;
   /** Each visit is freed with its visitor. What a visitor has switched on stays on, even if the visitor was away. */
   readonly #visits = new WeakMap<Visitor, Visit>();
+  /** The one that has been silent for longest comes first. */
   readonly #listening = new Set<Visit>();
 
   constructor(node: ConsoleNode) {
@@ -120,6 +121,7 @@ export class Consoles<Visitor extends object> {
     const visit = this.#visits.get(visitor) ?? new Visit(() => this.#forgetTheGone());
     visit.askedMs = this.#node.now();
     this.#visits.set(visitor, visit);
+    this.#listening.delete(visit);
     this.#listening.add(visit);
     this.#node.narrator.listeners.add(visit);
     return visit;
@@ -132,7 +134,7 @@ export class Consoles<Visitor extends object> {
   #forgetTheGone(): void {
     const nowMs = this.#node.now();
     for (const visit of this.#listening) {
-      if (nowMs - visit.askedMs <= GONE_AFTER_MS) continue;
+      if (nowMs - visit.askedMs <= GONE_AFTER_MS) return;
       this.#listening.delete(visit);
       this.#node.narrator.listeners.delete(visit);
     }

@@ -364,13 +364,10 @@ function leaderText(leader: number): string {
 export function shown(bytes: Uint8Array): string {
   const cut = bytes.length > MAX_SHOWN_BYTES ? `… (${bytes.length} B)` : "";
   const head = bytes.subarray(0, MAX_SHOWN_BYTES);
-  try {
-    // The cut may go through a character: an unfinished one is left out, and is no error.
-    const text = new TextDecoder("utf-8", { fatal: true }).decode(head, { stream: cut !== "" });
-    return JSON.stringify(text) + cut;
-  } catch {
-    return "0x" + [...head].map((byte) => byte.toString(16).padStart(2, "0")).join("") + cut;
-  }
+  // The cut may go through a character: an unfinished one is left out. Bytes that are no text must not throw, because
+  // an error for each of thousands would stop the node.
+  const text = new TextDecoder().decode(head, { stream: cut !== "" });
+  return (text.includes("\ufffd") ? `0x${head.toHex()}` : JSON.stringify(text)) + cut;
 }
 
 /** Ends a sentence about members with the version that their levels need, if any. */
