@@ -17,15 +17,23 @@ import { viewClass } from "./view_class.ts";
 
 /**
  * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object. `makeRegExp`
- * makes what stands for a regular expression; by default it is compiled.
+ * makes what stands for a regular expression; by default it is compiled. `onPart` sees each part that has been read,
+ * and can throw to end a reading that takes too long.
  */
 export function decodeV8(
   bytes: Uint8Array,
-  { makeRegExp = RegExp }: { readonly makeRegExp?: (source: string, flags: string) => object } = {},
+  { makeRegExp = RegExp, onPart }: {
+    readonly makeRegExp?: (source: string, flags: string) => object;
+    readonly onPart?: (part: unknown) => void;
+  } = {},
 ): unknown {
-  return new V8Reader(bytes, makeRegExp).value();
+  return new V8Reader(bytes, makeRegExp, onPart).value();
 }
 
+const CONSTANTS = new Map<number, unknown>([[TAG.undefined, undefined], [TAG.null, null], [TAG.true, true], [
+  TAG.false,
+  false,
+]]);
 const ERROR_CLASSES = globalThis as unknown as Readonly<Record<string, ErrorConstructor>>;
 const VIEW_NAMES = new Map(Object.entries(VIEW_TAGS).map(([name, tag]) => [tag, name]));
 const ERROR_NAMES = new Map(Object.entries(ERROR_CLASS_TAGS).map(([name, tag]) => [tag, name]));
@@ -35,8 +43,14 @@ class V8Reader {
   /** The objects in the order in which they began. References name their positions. */
   readonly #objects: object[] = [];
   readonly #makeRegExp: (source: string, flags: string) => object;
+  readonly #onPart: ((part: unknown) => void) | undefined;
 
-  constructor(bytes: Uint8Array, makeRegExp: (source: string, flags: string) => object) {
+  constructor(
+    bytes: Uint8Array,
+    makeRegExp: (source: string, flags: string) => object,
+    onPart?: (part: unknown) => void,
+  ) {
+    this.#onPart = onPart;
     this.#makeRegExp = makeRegExp;
     this.#input = new V8Input(bytes);
   }
@@ -46,18 +60,11 @@ class V8Reader {
   }
 
   #value(tag: number): unknown {
-    const input = this.#input;
-    switch (tag) {
-      case TAG.undefined:
-        return undefined;
-      case TAG.null:
-        return null;
-      case TAG.true:
-        return true;
-      case TAG.false:
-        return false;
-    }
-    return input.number(tag) ?? input.text(tag) ?? this.#object(tag);
+    const part = CONSTANTS.has(tag)
+      ? CONSTANTS.get(tag)
+      : this.#input.number(tag) ?? this.#input.text(tag) ?? this.#object(tag);
+    this.#onPart?.(part);
+    return part;
   }
 
   #object(tag: number): object {

@@ -10,6 +10,8 @@
 import { decodeV8 } from "../client/mod.ts";
 
 const DATE_CHARACTERS = 24;
+/** An error is slow to make, and a writer can choose BigInts that all have the same hash in a set. */
+const SLOW_PART_WEIGHT = 16;
 
 /** How much of the data its text shows. */
 export interface TextLimits {
@@ -19,6 +21,8 @@ export interface TextLimits {
   readonly partCharacters: number;
   /** It shows nothing of what is in the parts at this depth. */
   readonly depth: number;
+  /** How many parts are read at most; by default all. A megabyte of them can take ten seconds. */
+  readonly parts?: number;
 }
 
 /** Stands for a regular expression. To compile one of 5 KB can take seconds, and 400 MB. */
@@ -35,9 +39,14 @@ class RegExpText {
 }
 
 /** The data; undefined if the bytes cannot be read here. */
-export function readableData(value: Uint8Array): { readonly data: unknown } | undefined {
+export function readableData(
+  value: Uint8Array,
+  onPart?: (part: unknown) => void,
+): { readonly data: unknown } | undefined {
   try {
-    return { data: decodeV8(value, { makeRegExp: (source, flags) => new RegExpText(source, flags) }) };
+    return {
+      data: decodeV8(value, { makeRegExp: (source, flags) => new RegExpText(source, flags), onPart }),
+    };
   } catch {
     return undefined; // also where the data is nested more deeply than the stack allows
   }
@@ -48,7 +57,12 @@ export function showableData(
   value: Uint8Array,
   limits: TextLimits,
 ): { readonly data: unknown } | { readonly instead: string } {
-  const read = readableData(value);
+  let partsLeft = limits.parts ?? Infinity;
+  const read = readableData(value, (part) => {
+    partsLeft -= typeof part === "bigint" || part instanceof Error ? SLOW_PART_WEIGHT : 1;
+    if (partsLeft < 0) throw new RangeError("too many parts");
+  });
+  if (partsLeft < 0) return { instead: `(${value.length} bytes, with too many parts to show)` };
   if (read === undefined) return { instead: `(${value.length} bytes, which only their writer can read)` };
   if (isTextWithin(limits, read.data)) return read;
   return { instead: `(${value.length} bytes, with too many repeated parts to show)` };

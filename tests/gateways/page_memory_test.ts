@@ -112,3 +112,12 @@ Deno.test("a value that names its parts again and again is not written out", () 
   const twice = { a: 1 };
   assertEquals(shown([twice, twice]), "[ { a: 1 }, { a: 1 } ]");
 });
+
+Deno.test("the page stops reading a value of very many parts, and sooner if they are slow to make", () => {
+  const shown = (length: number, part: (at: number) => unknown) =>
+    shownValue({ value: serialize(new Set(Array.from({ length }, (_, at) => part(at)))), encoding: "v8" });
+  assertMatch(shown(5_000, Number), /^Set\(5000\) \{ 0, 1, /);
+  for (const text of [shown(70_000, Number), shown(5_000, BigInt), shown(5_000, () => new Error())]) {
+    assertMatch(text, /^\(\d+ bytes, with too many parts to show\)$/);
+  }
+});

@@ -24,6 +24,8 @@ const MAX_CHARACTER_BYTES = 4;
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** `Deno.inspect` names the parts at this depth, and shows nothing of what is in them. */
 const MAX_DEPTH = 5;
+/** As many as a value of Deno KV has bytes. */
+const MAX_PARTS = 65_536;
 
 export function shownPair(space: string, entry: Entry): ShownPair {
   return {
@@ -55,7 +57,12 @@ function beginningOf(value: Uint8Array): Uint8Array {
 
 function shownV8(value: Uint8Array): string {
   const characters = value.length + MAX_REPEATED_CHARACTERS;
-  const shown = showableData(value, { characters, partCharacters: MAX_CHARACTERS, depth: MAX_DEPTH });
+  const shown = showableData(value, {
+    characters,
+    partCharacters: MAX_CHARACTERS,
+    depth: MAX_DEPTH,
+    parts: MAX_PARTS,
+  });
   return "data" in shown ? cut(shownData(shown.data)) : shown.instead;
 }
 
