@@ -14,7 +14,7 @@ import {
 } from "../../storage/file_system.ts";
 import { crc32 } from "../../../packraft/crc32.ts";
 import { decodeLockText, LOCK_FILE_NAME, LockNotes } from "../../storage/lock_file.ts";
-import { GarbageFiles, removeUnfinished } from "./garbage_files.ts";
+import { GarbageFiles } from "./garbage_files.ts";
 import { RenamedFile } from "./renamed_file.ts";
 
 const FILE_MODE = 0o600;
@@ -133,9 +133,14 @@ export class DenoFileSystem implements FileSystem {
     this.#renamed.take(path)?.close();
     attempt("remove", path, () => {
       if (isGarbage) this.#garbage.remove(path);
-      else if (isUnfinished) removeUnfinished(path);
+      else if (isUnfinished) this.#garbage.removeUnfinished(path);
       else Deno.removeSync(path);
     });
+  }
+
+  /** Resolves when no file is open for its removal any more. */
+  whenRemoved(): Promise<void> {
+    return this.#garbage.emptied;
   }
 
   syncDirectory(path: string): void {

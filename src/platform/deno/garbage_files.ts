@@ -16,13 +16,29 @@ export class GarbageFiles {
   readonly #paths = new Set<string>();
   /** How many readers each file has. */
   readonly #readers = new Map<string, number>();
-  /** Those that go after their last reader: an old snapshot that a follower is still being sent. */
-  readonly #stillRead = new Set<string>();
+  /** Those that go after their last reader, with their inodes: an old snapshot that a follower is still being sent. */
+  readonly #stillRead = new Map<string, string | undefined>();
+  #emptied: Promise<void> = Promise.resolve();
 
   remove(path: string): void {
-    if (this.#readers.has(path) && isLarge(path)) this.#stillRead.add(path);
+    if (this.#readers.has(path) && isLarge(path)) this.#stillRead.set(path, inodesOf(path));
     else if (this.#paths.size === 0 && !isLarge(path)) Deno.removeSync(path);
     else this.#removeLater(path);
+  }
+
+  /** Removes the name at once, because the next attempt may need it. The content is cut away beside the loop. */
+  removeUnfinished(path: string): void {
+    const file = isLarge(path) ? openIfPossible(path) : undefined;
+    // If the cut fails, to close the file frees it too.
+    if (file) {
+      this.#emptied = this.#emptied.then(() => file.truncate()).catch(() => {}).then(() => file.close());
+    }
+    Deno.removeSync(path);
+  }
+
+  /** Resolves when the unfinished files that have been removed are closed. */
+  get emptied(): Promise<void> {
+    return this.#emptied;
   }
 
   noteOpened(path: string): void {
@@ -33,7 +49,14 @@ export class GarbageFiles {
     const left = (this.#readers.get(path) ?? 0) - 1;
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
-    if (this.#stillRead.delete(path)) this.#removeLater(path);
+    if (this.#isStillGarbage(path)) this.#removeLater(path);
+    this.#stillRead.delete(path);
+  }
+
+  /** A transfer can take minutes. A backup may have been put back meanwhile, whose only snapshot has this name. */
+  #isStillGarbage(path: string): boolean {
+    const inodes = this.#stillRead.get(path);
+    return inodes !== undefined && inodes === inodesOf(path);
   }
 
   #removeLater(path: string): void {
@@ -44,7 +67,8 @@ export class GarbageFiles {
 
   /** Removes what is left, now. */
   finish(): void {
-    for (const path of [...this.#paths, ...this.#stillRead]) {
+    const stillRead = this.#stillRead.keys().filter((path) => this.#isStillGarbage(path));
+    for (const path of [...this.#paths, ...stillRead]) {
       try {
         Deno.removeSync(path);
       } catch {
@@ -63,13 +87,12 @@ export class GarbageFiles {
   }
 }
 
-/** Removes the name at once, because the next attempt may need it. The content is cut away beside the loop. */
-export function removeUnfinished(path: string): void {
-  const file = isLarge(path) ? openIfPossible(path) : undefined;
+/** Of a file and of its directory, because a backup may consist of hard links. Undefined if it is not there. */
+function inodesOf(path: string): string | undefined {
   try {
-    Deno.removeSync(path);
-  } finally {
-    void file?.truncate().catch(() => {}).then(() => file.close()); // if that fails, to close it frees it too
+    return `${Deno.lstatSync(path).ino} ${Deno.statSync(path.replace(/[^/]*$/, ".")).ino}`;
+  } catch {
+    return undefined;
   }
 }
 

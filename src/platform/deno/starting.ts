@@ -87,7 +87,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       machineBytes: machineBytes(),
       ended: (ended) => {
         tls?.close();
-        end.resolve(ended);
+        void platform.files.whenRemoved().then(() => end.resolve(ended));
       },
     });
     ports ??= await open(node.address);

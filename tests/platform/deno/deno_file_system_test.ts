@@ -492,6 +492,25 @@ test("a large unfinished file is emptied later, and a new one of its name is not
   using old = Deno.openSync(path);
   fileSystem.remove(path, { isUnfinished: true });
   Deno.writeTextFileSync(path, "new", { createNew: true });
-  await eventually("it to be empty", 20_000, () => old.statSync().size === 0);
-  assertEquals(Deno.readTextFileSync(path), "new");
+  await fileSystem.whenRemoved();
+  assertEquals([old.statSync().size, Deno.readTextFileSync(path)], [0, "new"]);
 });
+
+for (const [kind, copy] of Object.entries({ copies: Deno.copyFileSync, links: Deno.linkSync })) {
+  test(`garbage that was still read takes nothing from a backup of ${kind} in its place`, (temp) => {
+    const [data, backup] = [`${temp}/data`, `${temp}/backup`];
+    for (const directory of [data, backup]) Deno.mkdirSync(directory);
+    const lock = fileSystem.lock(data);
+    const [first, second] = ["a", "b"].map((name) => {
+      Deno.writeFileSync(`${data}/${name}`, new Uint8Array(LARGE_BYTES));
+      copy(`${data}/${name}`, `${backup}/${name}`);
+      const reader = fileSystem.openRead(`${data}/${name}`);
+      fileSystem.remove(`${data}/${name}`, { isGarbage: true });
+      return reader;
+    });
+    Deno.renameSync(data, `${temp}/old`);
+    Deno.renameSync(backup, data);
+    for (const open of [first, lock, second]) open?.close();
+    assertEquals(fileSystem.list(data), ["a", "b"]);
+  });
+}
