@@ -17,7 +17,8 @@ import { WatchedKeys } from "./watched_keys.ts";
 const MAX_PASSED = 2_000;
 /** About how much memory a watcher takes for each key and for each range, besides their bytes. Measured with V8. */
 const KEY_BYTES = 192;
-const RANGE_BYTES = 384;
+/** With an audience, which stays when the other watchers go. It also has a copy of the bounds. */
+const RANGE_BYTES = 1_024;
 /** With more watchers than this, all are woken twice while the log of changes is filled, and else four times. */
 const MANY_WATCHERS = 1_000;
 
@@ -187,7 +188,9 @@ class StoreWatcher implements Watcher, Subscription {
   }
 
   get sizeBytes(): number {
-    return KEY_BYTES * this.watch.keys.length + RANGE_BYTES * this.watch.ranges.length;
+    const { keys, ranges } = this.watch;
+    const boundBytes = ranges.reduce((sum, { from, before }) => sum + from.length + before.length, 0);
+    return KEY_BYTES * keys.length + RANGE_BYTES * ranges.length + boundBytes;
   }
 
   touched(place: number, audience?: Audience): void {
