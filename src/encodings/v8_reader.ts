@@ -18,13 +18,13 @@ import { viewClass } from "./view_class.ts";
 /**
  * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object. `makeRegExp`
  * makes what stands for a regular expression; by default it is compiled. `onPart` sees each part that has been read,
- * and can throw to end a reading that takes too long.
+ * and whether it is an item of a map or set. It can throw to end a reading that takes too long.
  */
 export function decodeV8(
   bytes: Uint8Array,
   { makeRegExp = RegExp, onPart }: {
     readonly makeRegExp?: (source: string, flags: string) => object;
-    readonly onPart?: (part: unknown) => void;
+    readonly onPart?: (part: unknown, isItem: boolean) => void;
   } = {},
 ): unknown {
   return new V8Reader(bytes, makeRegExp, onPart).value();
@@ -43,12 +43,12 @@ class V8Reader {
   /** The objects in the order in which they began. References name their positions. */
   readonly #objects: object[] = [];
   readonly #makeRegExp: (source: string, flags: string) => object;
-  readonly #onPart: ((part: unknown) => void) | undefined;
+  readonly #onPart: ((part: unknown, isItem: boolean) => void) | undefined;
 
   constructor(
     bytes: Uint8Array,
     makeRegExp: (source: string, flags: string) => object,
-    onPart?: (part: unknown) => void,
+    onPart?: (part: unknown, isItem: boolean) => void,
   ) {
     this.#onPart = onPart;
     this.#makeRegExp = makeRegExp;
@@ -59,11 +59,11 @@ class V8Reader {
     return this.#value(this.#input.tag());
   }
 
-  #value(tag: number): unknown {
+  #value(tag: number, isItem = false): unknown {
     const part = CONSTANTS.has(tag)
       ? CONSTANTS.get(tag)
       : this.#input.number(tag) ?? this.#input.text(tag) ?? this.#object(tag);
-    this.#onPart?.(part);
+    this.#onPart?.(part, isItem);
     return part;
   }
 
@@ -188,7 +188,7 @@ class V8Reader {
   *#items(end: number): Generator<unknown> {
     let count = 0;
     for (let tag = this.#input.tag(); tag !== end; tag = this.#input.tag()) {
-      yield this.#value(tag);
+      yield this.#value(tag, true);
       count++;
     }
     if (this.#input.varint() !== count) {

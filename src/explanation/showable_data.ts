@@ -10,7 +10,7 @@
 import { decodeV8 } from "../client/mod.ts";
 
 const DATE_CHARACTERS = 24;
-/** An error is slow to make, and a writer can choose BigInts that all have the same hash in a set. */
+/** An error is slow to make, and a writer can choose items that all have the same hash in a map or set. */
 const SLOW_PART_WEIGHT = 16;
 
 /** How much of the data its text shows. */
@@ -41,7 +41,7 @@ class RegExpText {
 /** The data; undefined if the bytes cannot be read here. */
 export function readableData(
   value: Uint8Array,
-  onPart?: (part: unknown) => void,
+  onPart?: (part: unknown, isItem: boolean) => void,
 ): { readonly data: unknown } | undefined {
   try {
     return {
@@ -58,8 +58,8 @@ export function showableData(
   limits: TextLimits,
 ): { readonly data: unknown } | { readonly instead: string } {
   let partsLeft = limits.parts ?? Infinity;
-  const read = readableData(value, (part) => {
-    partsLeft -= typeof part === "bigint" || part instanceof Error ? SLOW_PART_WEIGHT : 1;
+  const read = readableData(value, (part, isItem) => {
+    partsLeft -= isItem || part instanceof Error ? SLOW_PART_WEIGHT : 1;
     if (partsLeft < 0) throw new RangeError("too many parts");
   });
   if (partsLeft < 0) return { instead: `(${value.length} bytes, with too many parts to show)` };

@@ -114,10 +114,10 @@ Deno.test("a value that names its parts again and again is not written out", () 
 });
 
 Deno.test("the page stops reading a value of very many parts, and sooner if they are slow to make", () => {
-  const shown = (length: number, part: (at: number) => unknown) =>
-    shownValue({ value: serialize(new Set(Array.from({ length }, (_, at) => part(at)))), encoding: "v8" });
-  assertMatch(shown(5_000, Number), /^Set\(5000\) \{ 0, 1, /);
-  for (const text of [shown(70_000, Number), shown(5_000, BigInt), shown(5_000, () => new Error())]) {
+  const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
+  const numbers = Array.from({ length: 5_000 }, (_, at) => at);
+  assertMatch(shown(numbers), /^\[ 0, 1, /);
+  for (const text of [Array(70_000).fill(0), new Set(numbers), numbers.map(() => new Error())].map(shown)) {
     assertMatch(text, /^\(\d+ bytes, with too many parts to show\)$/);
   }
 });
