@@ -30,10 +30,12 @@ export function decodeV8(
   return new V8Reader(bytes, makeRegExp, onPart).value();
 }
 
-const CONSTANTS = new Map<number, unknown>([[TAG.undefined, undefined], [TAG.null, null], [TAG.true, true], [
-  TAG.false,
-  false,
-]]);
+const CONSTANTS = new Map<number, unknown>([
+  [TAG.undefined, undefined],
+  [TAG.null, null],
+  [TAG.true, true],
+  [TAG.false, false],
+]);
 const ERROR_CLASSES = globalThis as unknown as Readonly<Record<string, ErrorConstructor>>;
 const VIEW_NAMES = new Map(Object.entries(VIEW_TAGS).map(([name, tag]) => [tag, name]));
 const ERROR_NAMES = new Map(Object.entries(ERROR_CLASS_TAGS).map(([name, tag]) => [tag, name]));
