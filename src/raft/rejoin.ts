@@ -265,6 +265,8 @@ function maybeGiveUp(state: ServerState, role: Rejoining, asked: readonly NodeId
     return role.answers.clear();
   }
   if (state.nowMs - role.hopelessSinceMs < state.options.electionTimeoutMs.max) return;
+  // Even those answers may have been under way for long. A leader has a majority, or soon says that it leads no more.
+  if (role.answers.values().some(({ readRound }) => readRound > 0)) return;
   const without = asked.filter((node) => !remembers(state, role, node));
   tellOnce(state, role, { kind: "rejoinImpossible", recall: role.recall, without });
 }

@@ -392,3 +392,16 @@ Deno.test("a node runs elsewhere if one leader says so for long, and not if two 
   };
   assertEquals([isEndedBy(2, 4), isEndedBy(3, 5), isEndedBy(3, 5)], [false, false, true]);
 });
+
+// Seed 2470002435: a clogged link brought answers of node 2 from before the cluster began.
+Deno.test("a node does not give up while a leader answers it, whatever late answers of others say", () => {
+  const node = new Forgetful("new");
+  const toldWith = (readRound: number) =>
+    toldOf("rejoinImpossible", node, () => {
+      node.answer(2, 0, "new");
+      node.answer(3, 1, "whole", { readRound, lastLogIndex: 2, lastLogTerm: 1 });
+    });
+  node.take();
+  assertEquals(toldWith(7), []);
+  assertEquals(toldWith(0), [{ kind: "rejoinImpossible", recall: "new", without: [2] }]);
+});
