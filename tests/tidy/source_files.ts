@@ -7,7 +7,7 @@ const canRead = (await Deno.permissions.query({ name: "read" })).state === "gran
 export const ROOT = new URL("../../", import.meta.url);
 
 /** Runs where files can be read; elsewhere it is skipped, and says so. */
-export function tidyTest(name: string, run: () => void): void {
+export function tidyTest(name: string, run: () => void | Promise<void>): void {
   Deno.test({ name: canRead ? name : `${name} (skipped: needs --allow-read)`, ignore: !canRead, fn: run });
 }
 

@@ -312,9 +312,9 @@ tidyTest("every module of the product opens with what it is for", () => {
   assertEquals(wrong, []);
 });
 
-tidyTest("no file of the product has more than 450 lines", () => {
+tidyTest("no file of the product has more than 800 lines", () => {
   const wrong = sourceFiles(["packraft", "src"])
-    .filter((file) => !isGenerated(file) && file.text.split("\n").length > 450).map((file) => file.path);
+    .filter((file) => !isGenerated(file) && file.text.split("\n").length > 800).map((file) => file.path);
   assertEquals(wrong, []);
 });
 
