@@ -29,7 +29,14 @@ import { LoggedCommand } from "./logged_command.ts";
 import type { OwnRequests } from "./own_requests.ts";
 import { checksumOf, PageSource } from "./page_source.ts";
 import { digestWithResult, type Done, Sessions, type WriteResult } from "./sessions.ts";
-import { headPage, malformed, readHead, readSessions, sessionPages } from "./snapshot_pages.ts";
+import {
+  headPage,
+  malformed,
+  OVERSIZED_RESULT,
+  readHead,
+  readSessions,
+  sessionPages,
+} from "./snapshot_pages.ts";
 import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 
 /** This many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
@@ -258,15 +265,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Does what a write says, without asking whether it was done before: {@linkcode ReplicatedState.apply} has. */
   protected execute(write: LoggedCommand): Done {
     if (this.ownRequests === undefined) this.#requireKnown(write); // the leader does not judge those
-    const result = this.#applied(write);
+    let result = this.#applied(write);
     if (!(result instanceof Uint8Array)) {
       throw this.#broken(`gave ${shownKind(result)} for entry ${write.index}; give a Uint8Array, at once`);
     }
-    if (result.length > MAX_RESULT_BYTES) {
-      throw this.#broken(
-        `gave a result of ${result.length} B for entry ${write.index}; ${MAX_RESULT_BYTES} are allowed`,
-      );
-    }
+    if (result.length > MAX_RESULT_BYTES) result = OVERSIZED_RESULT;
     return { kind: "done", index: write.index, digest: write.digest | 0, result };
   }
 

@@ -38,6 +38,12 @@ import type { LoggedTime } from "./state_machine.ts";
 const PAGE_BYTES = 64 * 1024;
 const CONTENT_VERSION = 7;
 
+/**
+ * Stored in place of a result that exceeds the limit. It is itself one byte too long, so a retry fails just like the
+ * first attempt, also after a snapshot, and the command is not applied again.
+ */
+export const OVERSIZED_RESULT: Uint8Array = new Uint8Array(MAX_RESULT_BYTES + 1);
+
 /** What the head says. */
 export interface SnapshotHead {
   readonly lastApplied: number;
@@ -161,7 +167,7 @@ function readSession(reader: ByteReader): Session {
 function readResult(reader: ByteReader): Kept {
   const index = reader.varint();
   const digest = reader.u32() | 0;
-  return keptOf({ index, digest, result: reader.bytes(MAX_RESULT_BYTES) });
+  return keptOf({ index, digest, result: reader.bytes(OVERSIZED_RESULT.length) });
 }
 
 function requireEnd(reader: ByteReader): void {

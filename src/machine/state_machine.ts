@@ -65,7 +65,8 @@ export interface StateMachine {
 
   /**
    * Does what a command says, and returns what the client is told: at most 1,024 bytes. They are kept for retries, so
-   * do not change them afterwards. Do not change the command's bytes, and read them only until you return.
+   * do not change them afterwards. Do not change the command's bytes, and read them only until you return. A longer result
+   * is discarded: the command stays applied, and the request fails with the reason `resultTooLarge`.
    *
    * It must not throw, whatever the bytes: they are in the log by then, and every node would end there, again and
    * again. If it does not understand a command, it does nothing, and says so in its result.

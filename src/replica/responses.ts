@@ -11,6 +11,7 @@ import {
   MAX_ERROR_TEXT_BYTES,
   MAX_NODE_ID,
   MAX_PUT_BYTES_AT_ONCE,
+  MAX_RESULT_BYTES,
   pairBytesOf,
   type PutManyRequest,
   type WriteObstacle,
@@ -46,6 +47,15 @@ export function refusedWrite(result: Exclude<WriteResult, { readonly kind: "done
     case "invalid":
       return error("badRequest", "notDone", 0, "the command is not one that this version understands");
   }
+}
+
+/** The response to an applied command. An oversized result fails only this request. */
+export function submitResponse(index: number, result: Uint8Array): ClientResponse {
+  if (result.length <= MAX_RESULT_BYTES) return { type: "SubmitResponse", index, result };
+  const message =
+    `the command was applied at index ${index}, but its result exceeded ${MAX_RESULT_BYTES} B and ` +
+    "was discarded; return less from apply() and read large values with a query";
+  return error("badRequest", "unknown", 0, message, "resultTooLarge");
 }
 
 /** Who answers, and which cluster this is. */

@@ -18,6 +18,7 @@ import {
   refusalOfPuts,
   refusedWrite,
   shuttingDown,
+  submitResponse,
   unknownToMachine,
 } from "./responses.ts";
 import { type AppliedWrite, LoggedWrites, type WaitingRequest, type Writes } from "./waiting_writes.ts";
@@ -133,7 +134,7 @@ export class WriteRequests<Asker> {
     if (result.kind !== "done") return refusedWrite(result);
     return type === "PutRequest" || type === "DeleteRequest"
       ? ownRequestsOf(store).responseTo(type, result.index, result.result)
-      : { type: "SubmitResponse", index: result.index, result: result.result };
+      : submitResponse(result.index, result.result);
   }
 
   #answer(asker: Asker, response: ClientResponse): void {

@@ -12,6 +12,8 @@ const MAX_NOISE_BYTES = 40;
 const LONG_BYTES = 2 * MAX_RESULT_BYTES;
 /** More than 16 bits can count, and more than a function takes as arguments. */
 const VERY_LONG_BYTES = 192 * 1024;
+/** Bounds the number of padded variants of a long sample. */
+const MAX_PADDING_OFFSETS = 32;
 
 type Dice = (limit: number) => number;
 
@@ -46,6 +48,24 @@ function longHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[]
     noise(MAX_COMMAND_BYTES, below),
     stretched(oneOf(samples, below), MAX_COMMAND_BYTES),
   ];
+}
+
+/**
+ * Histories in which one command may return what others have stored, as a queue's pop does. Each sample is padded at
+ * several offsets, because padding at the end would only make a format such as JSON invalid.
+ */
+export function* largeResultHistories(samples: readonly Uint8Array[]): Generator<Uint8Array[]> {
+  for (const sample of samples) {
+    const step = Math.ceil(sample.length / MAX_PADDING_OFFSETS);
+    for (let offset = sample.length; offset > 0; offset -= step) {
+      const padded = new Uint8Array(sample.length + LONG_BYTES).fill(sample[offset - 1] ?? 0);
+      padded.set(sample.subarray(0, offset));
+      padded.set(sample.subarray(offset), offset + LONG_BYTES);
+      yield samples.flatMap((next) => [padded, next]);
+    }
+    // Many small items can add up to a large result too.
+    yield [...Array.from({ length: MAX_RESULT_BYTES + 1 }, () => sample), ...samples];
+  }
 }
 
 function oneOf(samples: readonly Uint8Array[], below: Dice): Uint8Array {

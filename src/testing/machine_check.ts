@@ -7,9 +7,9 @@
  */
 import type { StateMachine } from "../machine/mod.ts";
 import { MachineCheckError } from "./errors.ts";
-import { historiesOf } from "./histories.ts";
+import { historiesOf, largeResultHistories } from "./histories.ts";
 import { type Lend, MachineHost } from "./machine_host.ts";
-import { MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
+import { APPLY_RULES, MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
 import type { Trial } from "./trial.ts";
 
 const THREW = "it threw";
@@ -50,10 +50,10 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
   }
   const makeHost = (lend?: Lend) => new MachineHost(make(), lend);
   let number = 0;
-  for (const history of historiesOf(commands, histories)) {
+  const check = (history: readonly Uint8Array[], rules: readonly MachineRule[]) => {
     number++;
     const trial = { make: makeHost, questions, watched, commands: history };
-    for (const { rule, problemOf } of MACHINE_RULES) {
+    for (const { rule, problemOf } of rules) {
       const problem = tried(problemOf, trial);
       if (problem === undefined) continue;
       const mayBeSamples = samples.watched === undefined && rule.startsWith("subscribe()") &&
@@ -67,7 +67,9 @@ export function checkStateMachine(make: () => StateMachine, samples: MachineSamp
         rule,
       );
     }
-  }
+  };
+  for (const history of historiesOf(commands, histories)) check(history, MACHINE_RULES);
+  for (const history of largeResultHistories(commands)) check(history, APPLY_RULES);
   // Last, because a machine that throws here should hear of its rule.
   const host = makeHost();
   if (commands.every((command) => host.levelOf(command) === Infinity)) {

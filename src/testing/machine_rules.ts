@@ -24,6 +24,12 @@ export interface MachineRule {
   readonly problemOf: (trial: Trial) => string | undefined;
 }
 
+/** The rules that only call `apply()`, and are cheap enough for many more histories. */
+export const APPLY_RULES: readonly MachineRule[] = [{
+  rule: "no bytes make apply() throw, and no time passTime()",
+  problemOf: whatApplyThrows,
+}, { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult }];
+
 /** In the best order for mending them. */
 export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: `name is a text of 1 to ${MAX_MACHINE_NAME_BYTES} B`, problemOf: wrongName },
@@ -31,8 +37,7 @@ export const MACHINE_RULES: readonly MachineRule[] = [
     rule: "commands, questions and pages are read from their byteOffset, and only to their length",
     problemOf: ignoresOffset,
   },
-  { rule: "no bytes make apply() throw, and no time passTime()", problemOf: whatApplyThrows },
-  { rule: `a result has at most ${MAX_RESULT_BYTES} B, in a Uint8Array`, problemOf: wrongResult },
+  ...APPLY_RULES,
   { rule: "pages have 1 B to 2 MiB, and answers at most 1 MiB, each in a Uint8Array", problemOf: wrongPiece },
   { rule: "each answer has memory of its own", problemOf: sharedAnswer },
   { rule: "the bytes of a command are not changed", problemOf: changesCommand },

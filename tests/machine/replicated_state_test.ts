@@ -49,7 +49,7 @@ class Obedient implements StateMachine {
     this.last = decoder.decode(command);
     this.runs++;
     if (this.last === "fail") throw new Error("as you wish");
-    const grown = { grow: 1_025, most: 1_024 }[this.last];
+    const grown = { grow: 1_000_000, most: 1_024 }[this.last];
     return encoder.encode(grown === undefined ? `${this.runs}` : "x".repeat(grown));
   }
 
@@ -98,11 +98,15 @@ Deno.test("apply() says which entry a machine failed at, and that nothing is los
     error.message,
     'the state machine "obedient" failed at entry 2: as you wish. Nothing is lost: mend it, and start the node again',
   );
-  assertThrows(
-    () => stateAfter("grow"),
-    MachineError,
-    "gave a result of 1025 B for entry 1; 1024 are allowed",
-  );
+});
+
+Deno.test("a command with an oversized result is applied once, also if it is retried after a snapshot", () => {
+  const state = stateAfter();
+  const first = state.apply(entryOf(1, "grow"));
+  const restored = stateAfter();
+  restored.restore(state.snapshotPages());
+  assertEquals(restored.apply(entryOf(2, "grow", 1)), first);
+  assertEquals(restored.machine.runs, 1);
 });
 
 Deno.test("whatever a machine does wrong is blamed on it, and not on drafty", () => {

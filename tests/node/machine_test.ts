@@ -379,3 +379,22 @@ testOnLoopback("a subscription that throws at its end does not keep a node from 
   for await (const _ of fixture.client.subscribe("")) break;
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
 });
+
+testOnLoopback("an oversized result fails only its request, and the node can replay the entry", async () => {
+  class Echo extends Endless {
+    override apply(command: Uint8Array): Uint8Array {
+      super.apply(command);
+      return command;
+    }
+  }
+  await using fixture = new Fixture();
+  const node = await fixture.start(new Echo());
+  const error = await assertRejects(() => fixture.client.submit("x".repeat(1_025)), OutcomeUnknownError);
+  assertEquals([error.reason, error.mayHaveTakenEffect], ["resultTooLarge", true]);
+  assertEquals((await fixture.client.submit("x".repeat(1_024))).result.length, 1_024);
+  await node.stop();
+  const restarted = new Echo();
+  await fixture.start(restarted);
+  await fixture.client.submit("x");
+  assertEquals(restarted.digest, 3);
+});
