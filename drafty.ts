@@ -3,11 +3,15 @@
  *
  * @module
  */
+import { closeInspectorOnSignal } from "./src/cli/inspector.ts";
 import { processIo } from "./src/cli/io.ts";
 import { main } from "./src/cli/main.ts";
 
 if (import.meta.main) {
   // Where the program is one file, the thread of a node's HTTP port begins here too.
   if ("WorkerGlobalScope" in globalThis) await import("./src/cli/http_thread.ts");
-  else Deno.exit(await main(Deno.args, processIo()));
+  else {
+    closeInspectorOnSignal();
+    Deno.exit(await main(Deno.args, processIo()));
+  }
 }

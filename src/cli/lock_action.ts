@@ -6,6 +6,8 @@
 import { type Lock, LockBusyError } from "../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
+import { ProcessGuard } from "./process_guard.ts";
+import { SHELL } from "./process_tree.ts";
 import { printable } from "./render.ts";
 import { RunningProgram } from "./running_program.ts";
 import type { CommandLine } from "./self.ts";
@@ -68,7 +70,8 @@ async function runWhileHeld(
   { program, args }: CommandLine,
   signals: SignalRelay,
 ): Promise<number> {
-  const running = new RunningProgram(start({ program, args }, held.token));
+  const guard = startGuard();
+  const running = new RunningProgram(start({ program, args }, held.token, guard), guard);
   signals.passOnTo((signal) => running.pass(signal));
   let ending: Promise<void> | undefined;
   const end = () => {
@@ -81,20 +84,31 @@ async function runWhileHeld(
     io.err(`keeps the lock until these processes of ${program} have ended: ${pids.join(", ")}\n`)
   );
   held.signal.removeEventListener("abort", end);
-  await ending;
+  await (ending ?? guard.dismiss());
   return held.signal.aborted ? EXIT_CODES.lost : code;
 }
 
-function start({ program, args }: CommandLine, token: string): Deno.ChildProcess {
+function startGuard(): ProcessGuard {
+  try {
+    return new ProcessGuard();
+  } catch (error) {
+    throw new UsageError(
+      `cannot start the guard process: ${reasonOf(error)}; lock and elect need to run ${SHELL}`,
+    );
+  }
+}
+
+function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
   try {
     return new Deno.Command(program, {
       args: [...args],
-      env: { DRAFTY_LOCK_TOKEN: token },
+      env: { ...guard.env, DRAFTY_LOCK_TOKEN: token },
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",
     }).spawn();
   } catch (error) {
+    void guard.dismiss();
     throw new UsageError(`${program} cannot be run: ${reasonOf(error)}; give a program that can, after --`);
   }
 }

@@ -4,6 +4,49 @@
  * @module
  */
 
+export const SHELL = "/bin/sh";
+
+/**
+ * Defines `walk PID...`, which calls `visit PID` for each live process and its descendants, parents first, and collects
+ * them in `$found`. It is a shell script because Deno only allows reading /proc with --allow-all. On Linux it uses only
+ * builtins. The `children` files are a kernel option; without them it scans all processes.
+ */
+export const WALK_SCRIPT = `
+found=
+inspect() {
+  children=
+  if [ ! -e /proc/self/stat ]; then
+    children=$(pgrep -P "$1")
+    state=$(ps -o stat= -p "$1")
+    return
+  fi
+  read -r state < "/proc/$1/stat" || return
+  state=\${state##*) }
+  if [ -e "/proc/$$/task/$$/children" ]; then
+    for entry in /proc/"$1"/task/*/children; do
+      fields=
+      read -r fields < "$entry"
+      children="$children $fields"
+    done
+  else
+    for entry in /proc/[0-9]*/stat; do
+      read -r fields < "$entry" || continue
+      case \${fields##*) } in ?" $1 "*) children="$children \${fields%% *}" ;; esac
+    done
+  fi
+  return 0
+}
+walk() {
+  for pid in "$@"; do
+    case "$found " in *" $pid "*) continue ;; esac
+    inspect "$pid" || continue
+    case $state in Z*) continue ;; esac
+    found="$found $pid"
+    visit "$pid"
+    walk $children
+  done
+}`;
+
 /** The processes and their present descendants. If the system does not list them, only the processes themselves. */
 export async function processTree(...pids: readonly number[]): Promise<number[]> {
   return [...new Set([...pids, ...await survivorsOf(pids)])];
@@ -11,25 +54,14 @@ export async function processTree(...pids: readonly number[]): Promise<number[]>
 
 /** Those of the processes that still run, and their present descendants. None if the system does not list them. */
 export async function survivorsOf(pids: readonly number[]): Promise<number[]> {
-  const running = (await processList()).split("\n").map((line) => line.trim().split(/\s+/))
-    .filter(([, , state]) => state !== undefined && !state.startsWith("Z")) // a zombie has ended
-    .map(([pid, parent]) => ({ pid: Number(pid), parent: Number(parent) }));
-  const children = Map.groupBy(running, ({ parent }) => parent);
-  const found = new Set(running.map(({ pid }) => pid).filter((pid) => pids.includes(pid)));
-  for (const one of found) for (const { pid } of children.get(one) ?? []) found.add(pid);
-  return [...found];
-}
-
-async function processList(): Promise<string> {
   try {
-    const { stdout } = await new Deno.Command("ps", {
-      args: ["-e", "-o", "pid=", "-o", "ppid=", "-o", "stat="],
+    const { stdout } = await new Deno.Command(SHELL, {
+      args: ["-c", `${WALK_SCRIPT}\nvisit() { echo "$1"; }; walk ${pids.join(" ")}`],
       stderr: "null",
-    })
-      .output();
-    return new TextDecoder().decode(stdout);
+    }).output();
+    return new TextDecoder().decode(stdout).match(/\d+/g)?.map(Number) ?? [];
   } catch {
-    return ""; // a small container has no ps
+    return []; // no shell, or the process limit is reached
   }
 }
 

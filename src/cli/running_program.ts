@@ -2,35 +2,43 @@
  * A program that runs under a lock, with all that it has started. A shell that a signal ends leaves its commands
  * behind, and they must not work on when another has the lock.
  *
- * A process is found through its parent. One whose parent has ended before is not found: a process group would keep
- * it, but would take the terminal away from the program.
- *
  * @module
  */
+import type { ProcessGuard } from "./process_guard.ts";
 import { killAll, processTree, survivorsOf } from "./process_tree.ts";
 
 /** How often to look whether the processes that a program has left behind have ended. */
 const LOOK_MS = 100;
 /** After so many looks, people are told what is waited for. */
 const QUIET_LOOKS = 10;
+/** An older list of pids is not carried over to the next signal: the pids may have been reused. */
+const MAX_PID_AGE_MS = 5_000;
 
 export class RunningProgram {
   readonly #child: Deno.ChildProcess;
+  readonly #guard: ProcessGuard;
   /** The processes that get signals: the program, and after its death those that it has left behind. */
   #heads: readonly number[];
   /** The signals that were passed on, and the processes that there were just before any of them. */
   readonly #passed = new Set<Deno.Signal>();
   #known: readonly number[] = [];
+  #knownAtMs = 0;
+  /** The processes that got SIGTERM when the lock was lost. */
+  #terminating: readonly number[] = [];
   #passing = Promise.resolve();
 
-  constructor(child: Deno.ChildProcess) {
+  constructor(child: Deno.ChildProcess, guard: ProcessGuard) {
+    this.#guard = guard;
     this.#child = child;
     this.#heads = [child.pid];
+    this.#updateGuard();
   }
 
   /** Passes a signal on. A program that handles it decides itself what becomes of its processes. */
   pass(signal: Deno.Signal): void {
     this.#passing = this.#passing.then(async () => {
+      if (performance.now() - this.#knownAtMs > MAX_PID_AGE_MS) this.#known = [];
+      this.#knownAtMs = performance.now();
       this.#known = await survivorsOf([...this.#heads, ...this.#known]);
       this.#passed.add(signal);
       killAll(this.#heads, signal);
@@ -49,6 +57,7 @@ export class RunningProgram {
     this.#heads = await survivorsOf(this.#known);
     killAll(this.#heads, "SIGTERM"); // the background jobs of a shell ignore SIGINT
     for (let looks = 1; this.#heads.length > 0; looks++) {
+      this.#updateGuard();
       if (looks === QUIET_LOOKS) waitsFor(this.#heads);
       await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
       this.#heads = await survivorsOf(this.#heads);
@@ -59,11 +68,17 @@ export class RunningProgram {
   /** Ends the program and all its processes. Those that do not react are killed after `graceMs`. */
   async end(graceMs: number): Promise<void> {
     const deadline = new Promise((resolve) => setTimeout(resolve, graceMs));
-    const all = await processTree(...this.#heads);
-    killAll(all, "SIGTERM");
+    this.#terminating = await processTree(...this.#heads);
+    this.#updateGuard();
+    killAll(this.#terminating, "SIGTERM");
     await deadline;
-    const known = [...all, ...this.#heads];
+    const known = [...this.#terminating, ...this.#heads];
     killAll(known, "SIGSTOP"); // they may have started more meanwhile, and must not while those are listed
-    killAll(await processTree(...known), "SIGKILL");
+    await this.#guard.kill();
+    killAll(await processTree(...known), "SIGKILL"); // in case the guard itself was killed
+  }
+
+  #updateGuard(): void {
+    this.#guard.track([...this.#heads, ...this.#terminating]);
   }
 }

@@ -1,14 +1,29 @@
 /**
- * What `client lock` does with signals that ask it to stop: they end its wait, or go on to its program.
+ * Signal handling for `client lock`: a signal cancels the wait for the lock, or is forwarded to the program.
  *
  * @module
  */
 
-/** The signals, with their exit codes. */
-const SIGNALS = { SIGHUP: 129, SIGINT: 130, SIGQUIT: 131, SIGTERM: 143 } as const;
-type Signal = keyof typeof SIGNALS;
+type Signal = Deno.Signal;
+
+/** The signals that cancel the wait for the lock, with their exit codes. */
+const EXIT_CODES: Partial<Record<Signal, number>> = {
+  SIGHUP: 129,
+  SIGINT: 130,
+  SIGQUIT: 131,
+  SIGTRAP: 133,
+  SIGABRT: 134,
+  SIGALRM: 142,
+  SIGTERM: 143,
+  SIGXCPU: 152,
+  SIGVTALRM: 154,
+  SIGPROF: 155,
+  ...(Deno.build.os === "linux" ? { SIGSTKFLT: 144, SIGIO: 157, SIGPWR: 158, SIGSYS: 159 } : {}),
+};
+/** Ignored until the program runs: a request to reopen log files must not terminate a standby. */
+const NOTIFICATIONS: readonly Signal[] = ["SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGCONT", "SIGURG"];
 /** A terminal sends these to the program too, which should not get them twice. */
-const FROM_KEYS: readonly Signal[] = ["SIGINT", "SIGQUIT"];
+const FROM_TERMINAL: readonly Signal[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 export class SignalRelay implements Disposable {
   readonly #asked = new AbortController();
@@ -18,7 +33,7 @@ export class SignalRelay implements Disposable {
   exitCode: number | undefined;
 
   constructor() {
-    this.#listeners = (Object.keys(SIGNALS) as Signal[])
+    this.#listeners = [...Object.keys(EXIT_CODES) as Signal[], ...NOTIFICATIONS]
       .map((signal) => [signal, () => this.#handleSignal(signal)] as const);
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }
@@ -38,8 +53,9 @@ export class SignalRelay implements Disposable {
 
   #handleSignal(signal: Signal): void {
     if (this.#pass === undefined) {
-      this.exitCode = SIGNALS[signal];
+      if (NOTIFICATIONS.includes(signal)) return;
+      this.exitCode = EXIT_CODES[signal];
       this.#asked.abort();
-    } else if (!FROM_KEYS.includes(signal) || !Deno.stdin.isTerminal()) this.#pass(signal);
+    } else if (!FROM_TERMINAL.includes(signal) || !Deno.stdin.isTerminal()) this.#pass(signal);
   }
 }

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { closeDebugger } from "./debugger_closing.ts";
 
 /**
  * The signals that ask a node to stop, and the exit codes if a second one ends it at once.
@@ -55,7 +54,7 @@ export class StopSignals implements Disposable {
   readonly #asked = Promise.withResolvers<StopSignal>();
   readonly #listeners: (readonly [Deno.Signal, () => void])[];
   #isAsked = false;
-  /** Called when a SIGUSR1 has been undone. */
+  /** Called on SIGUSR1, for logging; `inspector.ts` closes the inspector. */
   onDebuggerClosed: () => void = () => {};
 
   constructor() {
@@ -65,7 +64,7 @@ export class StopSignals implements Disposable {
     this.#listeners = [
       ...stops,
       ...BORNE_SIGNALS.map((signal) => [signal, () => {}] as const),
-      ["SIGUSR1", () => void closeDebugger().then(() => this.onDebuggerClosed())],
+      ["SIGUSR1", () => this.onDebuggerClosed()],
     ];
     for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
   }

@@ -60,11 +60,10 @@ const LOCK_OPTIONS: readonly Option[] = [
 ];
 const LOCKS =
   `The exit code is that of the program; 8 if the wait was in vain, and 9 if the lock was lost, for which the
-program is ended with all that it has started: with SIGTERM, and a moment later for good. SIGTERM and
-SIGHUP go on to the program, and the lock is kept until it has ended. drafty needs ps to find processes. It
-misses one whose parent has ended, as when timeout signals a shell and its commands at once: let the shell exec its
-last one. If drafty is killed outright, the program runs on without the lock. To outlive a terminal, use setsid and
-not nohup.`;
+program is ended with all that it has started: with SIGTERM, and a moment later for good. If drafty
+dies, even by SIGKILL, a guard process kills the program and its descendants. Other signals are forwarded, and
+the lock is held until the program exits. The program can outlive the lock if drafty is stopped (SIGSTOP), if
+the guard is killed too, or if it daemonizes. To outlive a terminal, use setsid and not nohup.`;
 
 /** The timeout for commands that write or read a large state. */
 export const LONG_TIMEOUT_MS = 10 * 60_000;

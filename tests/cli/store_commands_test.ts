@@ -61,10 +61,6 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-async function hasPs(): Promise<boolean> {
-  return (await new Deno.Command("sh", { args: ["-c", "command -v ps"] }).output()).success;
-}
-
 /** They share a cluster, in this order. */
 const steps: [sentence: string, body: (fixture: Fixture) => Promise<void>][] = [];
 
@@ -291,7 +287,6 @@ processTest(
 processTest(
   "lock keeps its lock until the commands of a shell that a signal has killed have ended",
   async (fixture) => {
-    if (!await hasPs()) return console.warn("ignored: without ps, the processes of a shell are not found");
     const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo begun; while :; do sleep 0.1; done`;
     const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0" & wait', worker);
     const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();

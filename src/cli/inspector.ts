@@ -1,0 +1,25 @@
+/**
+ * On SIGUSR1, `deno run` starts its inspector at 127.0.0.1:9229 regardless of permissions, which lets any local user run
+ * code in the process. Neither a flag nor a signal listener prevents that, so every command closes it immediately.
+ *
+ * @module
+ */
+
+/** Deno's handler may run before or after ours. */
+const RETRY_DELAYS_MS = [0, 20, 200];
+/** PID 1 must install its SIGTERM listener before any other (see `stop_signals.ts`). Deno arms its handler at 500 ms. */
+const PID_1_DELAY_MS = 300;
+
+export function closeInspectorOnSignal(): void {
+  if (Deno.build.os === "windows") return;
+  const listen = () => Deno.addSignalListener("SIGUSR1", closeInspector);
+  if (Deno.pid === 1) setTimeout(listen, PID_1_DELAY_MS);
+  else listen();
+}
+
+function closeInspector(): void {
+  // Synchronous, unlike import(): the event loop must not get the chance to serve a debugger session.
+  const { close } = globalThis.process.getBuiltinModule("node:inspector");
+  close();
+  for (const delayMs of RETRY_DELAYS_MS) setTimeout(close, delayMs);
+}

@@ -1,0 +1,83 @@
+/**
+ * A guard process that kills a program and its descendants when this process dies, even by SIGKILL.
+ *
+ * The guard reads a pipe whose write end only this process holds, so the kernel reports our death as end of file. It is
+ * a shell script rather than a second drafty: it starts in a millisecond, may read /proc, and is the same from source,
+ * bundled or compiled. A process group would be simpler, but would take the terminal away from the program.
+ *
+ * @module
+ */
+import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
+
+/**
+ * Each input line replaces the list of root processes. All processes are stopped before any is killed: otherwise they
+ * could fork during the walk, or be reparented out of its reach. The marker variable ($1) finds those already orphaned,
+ * and the program itself if we died before reporting its pid.
+ */
+const GUARD_SCRIPT = `
+trap '' HUP INT QUIT TERM USR1 USR2 ALRM
+${WALK_SCRIPT}
+roots=
+while read -r line; do
+  [ "$line" = dismiss ] && exit
+  roots=$line
+done
+visit() { kill -s STOP "$1"; }
+for pass in 1 2 3 4 5 6 7 8; do
+  found=
+  walk $roots
+  for file in $(grep -lF "$1" /proc/[0-9]*/environ); do
+    file=\${file#/proc/}
+    walk "\${file%/environ}"
+  done
+  [ "$found" = "$roots" ] && break
+  roots=$found
+done
+kill -s KILL $found
+`;
+
+export class ProcessGuard {
+  /** Add this to the program's environment. The name is unique so that nested locks don't overwrite it. */
+  readonly env: Readonly<Record<string, string>>;
+  readonly #process: Deno.ChildProcess;
+  readonly #input: WritableStreamDefaultWriter<Uint8Array>;
+
+  /** Create the guard before the program, so that the program never runs unguarded. */
+  constructor() {
+    const marker = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
+    this.env = { [marker]: "1" };
+    this.#process = new Deno.Command(SHELL, {
+      args: ["-c", GUARD_SCRIPT, "lock-guard", marker],
+      stdin: "piped",
+      stdout: "null",
+      stderr: "null",
+      detached: true, // survives signals to our process group
+    }).spawn();
+    this.#input = this.#process.stdin.getWriter();
+  }
+
+  /** Sets the processes to kill, along with their descendants. */
+  track(pids: readonly number[]): void {
+    this.#send(pids.join(" "));
+  }
+
+  /** Kills the tracked processes now. */
+  kill(): Promise<void> {
+    return this.#close();
+  }
+
+  /** Stops the guard without killing anything. */
+  dismiss(): Promise<void> {
+    this.#send("dismiss");
+    return this.#close();
+  }
+
+  #send(line: string): void {
+    this.#input.write(new TextEncoder().encode(`${line}\n`)).catch(() => {}); // the guard may have been killed
+  }
+
+  async #close(): Promise<void> {
+    await this.#input.close().catch(() => {});
+    await this.#process.status;
+  }
+}

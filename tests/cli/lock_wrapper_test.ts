@@ -1,0 +1,107 @@
+/** `client lock` with real processes: the guard, signal forwarding and the inspector. */
+import { assertEquals } from "@std/assert";
+import { linesOf } from "../../src/cli/lines.ts";
+import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { killAll, survivorsOf } from "../../src/cli/process_tree.ts";
+import { programCommand } from "../chaos/program.ts";
+import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
+import { permitted } from "./capture.ts";
+
+const { isAllowed, named } = await permitted("net", "read", "write", "run");
+const SLEEP = "/bin/sleep 120";
+/** Hides `ps` and `grep`. */
+const NO_TOOLS = { PATH: "/nonexistent" };
+
+/** Runs a shell script under a new lock. */
+function startWrapper(cwd: string, script: string, env: Record<string, string> = {}) {
+  const lock = ["client", "lock", crypto.randomUUID(), "--ttl", "120s", "--timeout", "60s"];
+  const { program, args } = programCommand([...lock, "--", "/bin/sh", "-c", script]);
+  const child = new Deno.Command(program, {
+    args: args.toSpliced(1, 0, "--allow-run"),
+    cwd,
+    env,
+    stdin: "null",
+    stdout: "piped",
+    detached: true,
+  }).spawn();
+  const lines: string[] = [];
+  let closed = false;
+  const reading = (async () => {
+    for await (const line of linesOf(child.stdout)) lines.push(line);
+    closed = true;
+  })();
+  return {
+    child,
+    lines,
+    printed: (line: string) => eventually(`the line "${line}"`, PATIENCE_MS, () => lines.includes(line)),
+    /** Every descendant inherits the pipe, so it closes only when all of them have exited. */
+    allExited: () => eventually("all descendants to exit", PATIENCE_MS, () => closed),
+    async [Symbol.asyncDispose]() {
+      killAll([-child.pid], "SIGKILL");
+      await Promise.all([child.status, reading]);
+    },
+  };
+}
+
+function isInspectorOpen(): Promise<boolean> {
+  return Deno.connect({ port: 9229 }).then((connection) => (connection.close(), true), () => false);
+}
+
+Deno.test({
+  name: named("the lock wrapper on Linux"),
+  ignore: !isAllowed || Deno.build.os !== "linux",
+  async fn(t) {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
+    cleanup.defer(() => Deno.removeSync(folder, { recursive: true }));
+    const cluster = new LocalCluster(folder, 1, programCommand);
+    cleanup.defer(() => cluster.killAll());
+    cluster.start(1);
+
+    await t.step("forwards signals, and SIGKILL kills all descendants, without ps", async () => {
+      const names = ["USR1", "USR2", "ALRM", "HUP", "INT", "QUIT", "TERM", "WINCH", "ABRT"] as const;
+      const traps = names.map((name) => `trap 'echo ${name}' ${name}`).join("; ");
+      const script = `${traps}; (trap '' TERM HUP; ${SLEEP} & echo ready; wait) & until wait; do :; done`;
+      const portWasTaken = await isInspectorOpen();
+      await using wrapper = startWrapper(folder, script, NO_TOOLS);
+      await wrapper.printed("ready");
+      await sleep(600); // Deno arms its SIGUSR1 handler after 500 ms
+      for (const name of names) {
+        wrapper.child.kill(`SIG${name}`);
+        await wrapper.printed(name);
+      }
+      await eventually(
+        "the inspector to close",
+        PATIENCE_MS,
+        async () => portWasTaken || !await isInspectorOpen(),
+      );
+      wrapper.child.kill("SIGKILL");
+      await wrapper.allExited();
+    });
+
+    await t.step(
+      "kills orphans and a program that keeps forking, if it dies right after the start",
+      async () => {
+        const script = `(${SLEEP} &); kill -9 $PPID; for i in $(seq 100); do ${SLEEP} & done; wait`;
+        await using wrapper = startWrapper(folder, script);
+        assertEquals((await wrapper.child.status).signal, "SIGKILL");
+        await wrapper.allExited();
+      },
+    );
+
+    await t.step("has a guard that survives SIGKILL to the whole process group", async () => {
+      await using wrapper = startWrapper(folder, `setsid sh -c 'echo ready; exec ${SLEEP}' & wait`);
+      await wrapper.printed("ready");
+      Deno.kill(-wrapper.child.pid, "SIGKILL");
+      await wrapper.allExited();
+    });
+
+    await t.step("leaves background processes running after a normal exit", async () => {
+      await using wrapper = startWrapper(folder, `${SLEEP} & echo $!; echo ready; exit 3`);
+      await wrapper.printed("ready");
+      assertEquals((await wrapper.child.status).code, 3);
+      const pid = Number(wrapper.lines[0]);
+      assertEquals(await survivorsOf([pid]), [pid]);
+    });
+  },
+});
