@@ -4,7 +4,7 @@
  * @module
  */
 import { versionstampOf } from "../../packraft/mod.ts";
-import { type Change, Entry, type Watched } from "../client/mod.ts";
+import { type Change, Entry, type Watched, type WatchStatus } from "../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonLine } from "./json.ts";
@@ -24,7 +24,13 @@ export async function watch(context: ActionContext, words: readonly string[]): P
     : versionstamp("--after", given);
   // From this line on nothing is missed. Scripts that run the command in the background need to know that.
   io.err(`watches what happens after version ${after}\n`);
-  for await (const change of storeOf(context, space).watch(watched, { after })) {
+  let wasDisconnected = false;
+  const onStatus = ({ connected, error }: WatchStatus) => {
+    if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
+    else if (wasDisconnected) io.err("watch reconnected\n");
+    wasDisconnected = !connected;
+  };
+  for await (const change of storeOf(context, space).watch(watched, { after, onStatus })) {
     await io.print(isJson ? jsonLine(changeJson(space, change)) : `${changeLine(space, change)}\n`);
     if (--left === 0) break;
   }

@@ -27,6 +27,7 @@ import { Caller } from "./caller.ts";
 import { OutcomeUnknownError } from "./errors.ts";
 import { eventPlatformOf } from "./event_platform.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
+import { interruptible } from "./interruptible.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
 import {
   type CallOptions,
@@ -211,12 +212,20 @@ export class DraftyClient {
    * with `TooSlowError` if more than 256 responses wait for it. `serverNumber` says which server to ask first, counted
    * from 0; by default the leader.
    */
-  async *subscribe(
+  subscribe(
+    question: Uint8Array | string,
+    options?: MachineCallOptions & { readonly serverNumber?: number },
+  ): AsyncGenerator<Happened, void> {
+    const queue = new PageQueue(MAX_WAITING_NEWS);
+    return interruptible(this.#subscribe(queue, question, options), () => queue.end({}));
+  }
+
+  async *#subscribe(
+    queue: PageQueue,
     question: Uint8Array | string,
     options?: MachineCallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Happened, void> {
     const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
-    const queue = new PageQueue(MAX_WAITING_NEWS);
     const request = {
       type: "SubscribeRequest",
       question: bytes,
@@ -226,6 +235,14 @@ export class DraftyClient {
       const { news, toldUpTo } = expected(page, "SubscribeResponse");
       yield { news, toldUpTo };
     }
+  }
+
+  /**
+   * Holds back this client's subsequent writes until the returned function is called. Their
+   * timeouts keep running. A watch uses this to determine its start version before those writes take effect.
+   */
+  holdWrites(): () => void {
+    return this.#writer.barriers.add();
   }
 
   /** The members of the cluster. Linearizable. */

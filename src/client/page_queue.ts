@@ -64,7 +64,7 @@ export class PageQueue {
   push(page: Page): void {
     if (!this.#isBegun) this.onBegun?.(page);
     this.#isBegun = true;
-    if (this.#end !== undefined) return;
+    if (this.#end !== undefined) return this.cancel?.(); // a retry succeeded after the reader had left
     const last = this.#pages.at(-1);
     const both = last?.type === "SubscribeResponse" && page.type === last.type
       ? joined(last, page)

@@ -8,6 +8,7 @@
  */
 import {
   CLIENT_ID_BYTES,
+  type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
   type MachineField,
@@ -18,6 +19,7 @@ import type { Caller } from "./caller.ts";
 import { SessionLostError } from "./errors.ts";
 import type { EventPlatform } from "./event_platform.ts";
 import type { CallUser } from "./pursuit.ts";
+import { WriteBarriers } from "./write_barriers.ts";
 import type { LineClock } from "./write_line.ts";
 import { type SessionWrite, type WriteSession, WriteWindow } from "./write_window.ts";
 
@@ -88,6 +90,7 @@ type WriterPlatform = LineClock & Pick<EventPlatform, "randomBytes">;
 export class Writer {
   readonly caller: Caller;
   readonly isIdChosen: boolean;
+  readonly barriers = new WriteBarriers();
   window: WriteWindow;
   readonly #platform: WriterPlatform;
 
@@ -99,6 +102,18 @@ export class Writer {
       new Uint8Array(clientId ?? platform.randomBytes(CLIENT_ID_BYTES)),
       platform,
     );
+  }
+
+  /** Sends a write once the current barriers are released, or fails it at its deadline. */
+  defer(request: ClientRequest, limits: CallLimits, user: CallUser): void {
+    const cancelSend = this.barriers.defer(() => {
+      cancelTimer();
+      this.caller.call(request, limits, user);
+    });
+    const cancelTimer = this.#platform.after(Math.max(0, limits.deadlineMs - this.#platform.now()), () => {
+      cancelSend();
+      user.failed(this.caller.timedOutUnsent(limits));
+    });
   }
 
   /** Later writes get a new client id. */
@@ -156,7 +171,9 @@ export class Write<Result> implements SessionWrite, CallUser {
   begin(session: WriteSession): void {
     if (this.#isExpired) return this.#window.end(session.sequence, false, this.sizeBytes);
     this.#sequence = session.sequence;
-    this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
+    const request = this.#kind.requestOf(session, this.#subject, this.#value);
+    if (this.#writer.barriers.isBlocking) this.#writer.defer(request, this.#limits, this);
+    else this.#writer.caller.call(request, this.#limits, this);
   }
 
   expire(): void {

@@ -3,6 +3,8 @@
  * this log, so a slow one costs no more than a quick one. Any node can continue the watch of another.
  *
  * The changes follow each other in pieces of memory. When the limit is reached, the oldest piece is used again.
+ * Writes can arrive faster than a node sends events, so changes that a connected watcher has not received yet are
+ * retained beyond the limit, up to a backlog bound that all watchers share.
  *
  * ```
  * word 0  how many bytes follow, in the lower 24 bits; the encoding, in 4; what became of the key, in 4
@@ -21,6 +23,9 @@ export const SET = 0, DELETED = 1, EXPIRED = 2, DROPPED = 3;
 
 /** The default limit. */
 export const CHANGE_LOG_BYTES = 8 * 1024 * 1024;
+/** The backlog may exceed the limit by this multiple of it, and by no more than `MAX_BACKLOG_BYTES`. */
+const BACKLOG_FACTOR = 8;
+const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 const PIECE_BYTES = 256 * 1024;
 const HEAD_WORDS = 5;
 const SIZE_BITS = 24, ENCODING_BITS = 4;
@@ -54,6 +59,7 @@ export interface WantedChanges {
 
 export class ChangeLog {
   readonly #maxBytes: number;
+  readonly #firstUnsent: (start: number) => number;
   /** The pieces in their order, the oldest first. */
   readonly #pieces: Piece[] = [];
   #last: Piece | undefined;
@@ -61,9 +67,13 @@ export class ChangeLog {
   #end = 0;
   #goneUpTo: number;
 
-  /** @param goneUpTo the log does not contain the changes up to this version */
-  constructor(maxBytes: number, goneUpTo: number) {
+  /**
+   * @param goneUpTo the log does not contain the changes up to this version
+   * @param firstUnsent the lowest position of a watcher with pending changes, at or after `start`; Infinity if none
+   */
+  constructor(maxBytes: number, goneUpTo: number, firstUnsent: (start: number) => number) {
     this.#maxBytes = maxBytes;
+    this.#firstUnsent = firstUnsent;
     this.#goneUpTo = goneUpTo;
   }
 
@@ -175,7 +185,12 @@ export class ChangeLog {
   #addPiece(sizeWords: number): Piece {
     const sizeBytes = Math.max(PIECE_BYTES, 4 * sizeWords);
     let spare: Piece | undefined;
-    while (this.#pieces.length > 0 && this.#heldBytes + sizeBytes > this.#maxBytes) {
+    const hardLimitBytes = this.#maxBytes + Math.min(BACKLOG_FACTOR * this.#maxBytes, MAX_BACKLOG_BYTES);
+    let unsent: number | undefined;
+    while (this.#pieces[0] !== undefined && this.#heldBytes + sizeBytes > this.#maxBytes) {
+      const { start, used } = this.#pieces[0];
+      const mayRetain = this.#heldBytes + sizeBytes <= hardLimitBytes;
+      if (mayRetain && (unsent ??= this.#firstUnsent(start)) < start + used) break;
       spare = this.#pieces.shift();
       this.#heldBytes -= spare?.bytes.length ?? 0;
       this.#goneUpTo = spare?.version ?? 0;

@@ -88,7 +88,7 @@ export class Watches {
     this.now = now;
     this.#maxBytes = maxBytes;
     this.#hashSeed = hashSeed;
-    this.#log = new ChangeLog(maxBytes, 0);
+    this.#log = new ChangeLog(maxBytes, 0, this.#firstUnsent);
   }
 
   get log(): ChangeLog {
@@ -120,7 +120,7 @@ export class Watches {
 
   /** The state comes from a snapshot, so the changes up to this version are unknown here. */
   restart(goneUpTo: number): void {
-    this.#log = new ChangeLog(this.#maxBytes, goneUpTo);
+    this.#log = new ChangeLog(this.#maxBytes, goneUpTo, this.#firstUnsent);
     this.#wokenAtBytes = 0;
     for (const watcher of this.#watchers) watcher.restart(goneUpTo);
   }
@@ -146,6 +146,13 @@ export class Watches {
     this.#indexes.delete(space);
     this.#generation++;
   }
+
+  /** A watcher before `start` has already lost changes, so nothing is retained for it. */
+  readonly #firstUnsent = (start: number): number => {
+    let first = Infinity;
+    for (const { position } of this.#watchers) if (position >= start && position < first) first = position;
+    return first;
+  };
 
   #addIndex(space: string): WatchIndex {
     const index = new WatchIndex(this.#marks);
@@ -185,6 +192,11 @@ class StoreWatcher implements Watcher, Subscription {
 
   get isOver(): boolean {
     return this.#isOver;
+  }
+
+  /** Where its pending changes start in the log; -1 if it has none. */
+  get position(): number {
+    return this.#from;
   }
 
   get sizeBytes(): number {

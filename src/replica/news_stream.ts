@@ -62,7 +62,7 @@ export class NewsStream {
   constructor(state: ReplicatedState<WatchableMachine>, question: Uint8Array, isOutOfTouch = () => false) {
     this.#state = state;
     this.#isOutOfTouch = isOutOfTouch;
-    this.#subscription = state.machine.subscribe(question, () => this.#changed());
+    this.#subscription = state.machine.subscribe(question, () => this.wake());
     this.sizeBytes = estimateOf(this.#subscription, "sizeBytes");
   }
 
@@ -110,9 +110,12 @@ export class NewsStream {
     }
     this.#hasNews = !isDrained;
     if (isDrained && this.#subscription.isOver === true) this.end();
-    if (isDrained && news.length === 0 && !this.#isOver && this.#isOutOfTouch()) {
-      this.end();
-      return outOfTouch();
+    if (isDrained && !this.#isOver && this.#isOutOfTouch()) {
+      if (news.length === 0) {
+        this.end();
+        return outOfTouch();
+      }
+      this.#hasNews = true; // the error follows these last events immediately
     }
     const toldUpTo = isDrained ? this.#state.lastApplied : 0;
     return { type: "SubscribeResponse", isOver: this.#isOver, toldUpTo, news };
@@ -134,7 +137,8 @@ export class NewsStream {
     this.onOver();
   }
 
-  #changed(): void {
+  /** Requests a call to `take`, because there are new events or the node has lost contact with its cluster. */
+  wake(): void {
     // After the end it would be sent again, and give its memory back to the node's account again.
     if (this.#hasNews || this.#isOver) return;
     this.#hasNews = true;

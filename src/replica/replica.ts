@@ -287,6 +287,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#receiving.endUpTo(this.#store.lastApplied);
+    this.#requests.handOverWatchersIfIsolated();
     if (!this.#isStopping) this.#snapshots.maybeBegin(this.#nowMs);
     this.#dueMs = Math.max(this.nextWakeMs(), this.#workedUpToMs());
   }

@@ -26,6 +26,9 @@ import {
 import type { WaitingRequest } from "./waiting_writes.ts";
 import { WriteRequests } from "./write_requests.ts";
 
+/** Long enough for a normal election, so that a leader change alone does not disconnect watchers. */
+const HANDOVER_ELECTION_TIMEOUTS = 3;
+
 export interface RequestsOptions<Asker> extends Omit<RequestDesk<Asker>, "nextToken" | "refusalOfMore"> {
   /** The most that may be under way; more are refused as `busy`. */
   readonly maxPending: number;
@@ -49,7 +52,8 @@ export class Requests<Asker> {
   #roleReason = "it has just started";
   #roleSinceMs: number;
   #nextToken = 1;
-  #watcherCount = 0;
+  readonly #streams = new Set<NewsStream>();
+  #wasIsolated = false;
   #isStopping = false;
 
   constructor(options: RequestsOptions<Asker>) {
@@ -139,6 +143,13 @@ export class Requests<Asker> {
     for (const part of [this.writes, this.reads, this.cluster]) yield* part.waiting();
   }
 
+  /** Wakes idle subscriptions when the node becomes isolated, so that they fail and their clients switch nodes. */
+  handOverWatchersIfIsolated(): void {
+    const isIsolated = this.#streams.size > 0 && this.#isIsolated();
+    if (isIsolated && !this.#wasIsolated) this.#streams.forEach((stream) => stream.wake());
+    this.#wasIsolated = isIsolated;
+  }
+
   /** Refuses new requests from now on and tells those under way that their outcome will not be known here. */
   stop(): void {
     this.#isStopping = true;
@@ -177,13 +188,20 @@ export class Requests<Asker> {
   #subscribe(asker: Asker, question: Uint8Array): void {
     if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
     if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining());
-    const news = newsFor(this.#options.store, question, () => this.#raft.view().isOutOfTouch);
+    const news = newsFor(this.#options.store, question, () => this.#isIsolated());
     if (!(news instanceof NewsStream)) return this.#answer(asker, news);
-    if (this.#watcherCount++ === 0) this.#raft.step({ kind: "watched", isWatched: true });
+    if (this.#streams.add(news).size === 1) this.#raft.step({ kind: "watched", isWatched: true });
     news.onOver = () => {
-      if (--this.#watcherCount === 0) this.#raft.step({ kind: "watched", isWatched: false });
+      this.#streams.delete(news);
+      if (this.#streams.size === 0) this.#raft.step({ kind: "watched", isWatched: false });
     };
     this.#options.subscribed(asker, news);
+  }
+
+  /** A node that lags but still has a leader gets more time: it may be working through a burst of writes. */
+  #isIsolated(): boolean {
+    const { isOutOfTouch, leader, ageMs = Infinity, electionTimeoutMs } = this.#raft.view();
+    return isOutOfTouch || (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
   /** Refuses bytes that are meant for another state machine: this one would take them for its own. */

@@ -42,9 +42,10 @@ function nodesWith(log: readonly number[], visits: readonly Visit[]): NewsSource
   return {
     platform: new Hurry(),
     serverCount: 3,
+    client: { holdWrites: () => () => {} },
     // The log is written after the watch has begun.
     version: () => Promise.resolve(visit === 0 ? 1 : log.length),
-    async *news({ afterVersion }): AsyncGenerator<Told, void> {
+    async *news({ afterVersion }, options): AsyncGenerator<Told, void> {
       const { lag, pieceSize, pieces } = visits[visit++] ?? { lag: 0, pieceSize: 100, pieces: Infinity };
       let left = pieces;
       for (let version = Math.max(1, afterVersion - lag + 1); version <= log.length; version++) {
@@ -56,6 +57,10 @@ function nodesWith(log: readonly number[], visits: readonly Visit[]): NewsSource
           const piece = { version, changes: changes.slice(at, end), more, goneUpTo: 0 };
           yield { news: [piece], toldUpTo: more ? 0 : version };
         }
+      }
+      // An idle node keeps the subscription open.
+      if (!options?.signal?.aborted) {
+        await new Promise((resolve) => options?.signal?.addEventListener("abort", resolve));
       }
     },
   };

@@ -157,7 +157,7 @@ Deno.test("what is not kept any more is a clear end, and a read says where to go
   const slow = new Watcher(machine, {});
   const idle = new Watcher(machine, { keys: [bytes("quiet")] });
   for (let index = 1; index <= 100; index++) {
-    apply(machine, index, atomic([set(`k${index}`, "v".repeat(20_000))]));
+    apply(machine, index, atomic([set(`k${index}`, "v".repeat(60_000))]));
   }
   const [end = ""] = slow.take();
   assert(/^gone up to \d+$/.test(end) && slow.isOver, end);
@@ -364,4 +364,21 @@ Deno.test("watchers of the same keys each hear everything once, however they com
     }
     all.forEach(read);
   }));
+});
+
+Deno.test("history is retained for a connected watcher up to the backlog bound, and released afterwards", () => {
+  const machine = new KeyValueMachine(0, 512 * 1024);
+  let index = 0;
+  const write = (count: number) => {
+    for (let i = 0; i < count; i++) apply(machine, ++index, atomic([set("k", "v".repeat(60_000))]));
+  };
+  const isCompacted = (watcher: Watcher) => watcher.take().length === 1 && watcher.isOver;
+  const [fast, stalled] = [new Watcher(machine, {}), new Watcher(machine, {})];
+  for (let burst = 0; burst < 2; burst++) {
+    write(60); // seven times the history size
+    assertEquals(fast.take().length, 60);
+  }
+  write(5);
+  assert(isCompacted(new Watcher(machine, { afterVersion: index - 20 })));
+  assert(isCompacted(stalled));
 });

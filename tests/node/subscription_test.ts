@@ -152,7 +152,7 @@ Deno.test("who reads slowly is told in pieces, others in between, and in the end
   assertEquals(first.length, 1);
   assert((first[0]?.split(" ").length ?? 0) < 10);
   assertEquals(told(subscriptions, 1), ["other last"]);
-  for (let i = 0; i < 100; i++) world.put(`more ${i}`, 20_000);
+  for (let i = 0; i < 500; i++) world.put(`more ${i}`, 20_000);
   assertEquals(told(subscriptions, 1), ["slow gone over"]);
   assertEquals(subscriptions.size, 1);
 });

@@ -18,6 +18,7 @@ import type {
   KvListOptions,
   KvListSelector,
 } from "./types.ts";
+import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
 
 /** A database with the interface of `Deno.Kv`, without queues. It can be assigned to a `Deno.Kv`. `openKv` makes it. */
@@ -89,7 +90,7 @@ export class Kv implements Disposable {
   /** The entries of all keys whenever one has changed. A slow reader sees only the newest state. */
   watch<T extends readonly unknown[]>(
     keys: readonly [...{ [K in keyof T]: KvKey }],
-    options?: { raw?: boolean },
+    options?: { raw?: boolean; onStatus?: (status: WatchStatus) => void },
   ): ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     this.#checkOpen();
     checkWatchedKeys(keys.length);
@@ -99,6 +100,7 @@ export class Kv implements Disposable {
       space: this.#space,
       keys: keys.map((key) => [...key]),
       isRaw: options?.raw ?? false,
+      onStatus: options?.onStatus,
     }) as ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }>;
   }
 

@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { ClientError, HistoryGoneError } from "../errors.ts";
+import { HistoryGoneError } from "../errors.ts";
+import { interruptible } from "../interruptible.ts";
 import type { StoreCalls } from "../store/mod.ts";
 import { pause } from "../store/pause.ts";
-import { isFinalError, NewsWalk } from "../store/watch.ts";
+import { isRetryable, NewsWalk, type WatchOptions, type WatchStatus } from "../store/watch.ts";
 import { entryMaybeOf, rangeOf } from "./entries.ts";
 import type { KvEntryMaybe, KvKey } from "./types.ts";
 
@@ -15,6 +16,7 @@ interface WatchedKeys {
   readonly keys: readonly KvKey[];
   /** Whether to report a change even if a later one has undone it. */
   readonly isRaw: boolean;
+  readonly onStatus: WatchOptions["onStatus"];
 }
 
 const RETRY_PAUSE_MS = 200;
@@ -26,7 +28,7 @@ export function watchEntries(
   const cancelling = new AbortController();
   const signal = AbortSignal.any([calls.closed, cancelling.signal]);
   const states = statesOf(calls, watched, signal);
-  return new ReadableStream({
+  const stream = new ReadableStream<readonly KvEntryMaybe<unknown>[]>({
     async pull(controller) {
       const { done, value } = await states.next();
       if (done === true) controller.close();
@@ -36,22 +38,32 @@ export function watchEntries(
       cancelling.abort();
     },
   });
+  // A stream's own iterator cancels only after the pending read has settled.
+  const values = stream.values.bind(stream);
+  stream.values = stream[Symbol.asyncIterator] = (options) =>
+    options?.preventCancel ? values(options) : interruptible(values(options), () => cancelling.abort());
+  return stream;
 }
 
 /** Ends with the signal, or with an error that no other node would avoid. After others it tries again. */
 async function* statesOf(
   calls: StoreCalls,
-  { space, keys, isRaw }: WatchedKeys,
+  { space, keys, isRaw, onStatus }: WatchedKeys,
   signal: AbortSignal,
 ): AsyncGenerator<readonly KvEntryMaybe<unknown>[], void> {
   const ranges = keys.map(rangeOf);
   let told: string | undefined;
+  let connected: boolean | undefined;
+  const setStatus = (status: WatchStatus) => {
+    if (status.connected !== connected) onStatus?.(status);
+    connected = status.connected;
+  };
   while (keys.length > 0 && !signal.aborted) {
     let news: ReturnType<NewsWalk["walk"]> | undefined;
     try {
       let state = await calls.read({ space, ranges }, { signal });
       const watch = { space, keys: ranges.map(({ from }) => from), ranges: [], afterVersion: state.version };
-      news = new NewsWalk(calls, watch, signal).walk();
+      news = new NewsWalk(calls, watch, signal, setStatus).walk();
       for (;;) {
         const pairs = state.ranges.map(({ pairs }) => pairs[0]);
         const versions = pairs.map((pair) => pair?.version).join();
@@ -65,9 +77,8 @@ async function* statesOf(
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (!(error instanceof ClientError) || (isFinalError(error) && !(error instanceof HistoryGoneError))) {
-        throw error;
-      }
+      if (isRetryable(error)) setStatus({ connected: false, error });
+      else if (!(error instanceof HistoryGoneError)) throw error;
       // There was no leader for a while, or the nodes no longer keep the news. The state can be read again.
       await pause(calls.platform, RETRY_PAUSE_MS, signal);
     } finally {

@@ -12,4 +12,4 @@ export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";
 export { type Holder, Lock, type LockOptions } from "./lock.ts";
 export { DraftyStore, type Snapshot, type Watched } from "./store.ts";
-export { type Change, ChangeWatch, type WatchOptions } from "./watch.ts";
+export { type Change, ChangeWatch, type WatchOptions, type WatchStatus } from "./watch.ts";

@@ -185,10 +185,10 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   /**
-   * Every change after a version, or from a moment after the loop has begun. The changes come in order and each comes
+   * Every change after a version, or from this call on. The changes come in order and each comes
    * once, even when nodes fail. Fails with a `HistoryGoneError` if the nodes no longer keep the next change.
    */
-  watch(watched: Watched = {}, { after, signal }: WatchOptions = {}): ChangeWatch {
+  watch(watched: Watched = {}, { after, signal, onStatus }: WatchOptions = {}): ChangeWatch {
     const kind = kindOf(watched);
     if (kind !== "an object") {
       throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { from, before }`);
@@ -205,7 +205,7 @@ export class DraftyStore implements AsyncDisposable {
       ranges: isRange ? [boundsOf(this.space, selector)] : [],
       afterVersion: afterVersionOf(after),
     };
-    return new ChangeWatch(new NewsWalk(this.#calls, watch, signal));
+    return new ChangeWatch(new NewsWalk(this.#calls, watch, signal, onStatus));
   }
 
   /**

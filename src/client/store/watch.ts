@@ -5,17 +5,11 @@
  * @module
  */
 import { type Encoding, type News, versionOf, versionstampOf, type Watch } from "../../../packraft/mod.ts";
-import {
-  ClientClosedError,
-  ForbiddenError,
-  HistoryGoneError,
-  OtherClusterError,
-  PermissionError,
-  RequestError,
-  UnauthenticatedError,
-} from "../errors.ts";
+import { onAbort } from "../abort_listeners.ts";
+import { ClientError, HistoryGoneError, NotNowError, RequestError, TooSlowError } from "../errors.ts";
+import { interruptible } from "../interruptible.ts";
 import type { StoreCalls } from "./calls.ts";
-import { pause } from "./pause.ts";
+import { backOff, Reconnector } from "./reconnector.ts";
 
 /** A change of a key. */
 export interface Change {
@@ -31,28 +25,54 @@ export interface Change {
   readonly version: string;
 }
 
+/** The connection state of a watch. */
+export interface WatchStatus {
+  /** Whether a node is serving the watch. While false, the watch retries and its changes are delayed. */
+  readonly connected: boolean;
+  /** Why the watch is disconnected. */
+  readonly error?: ClientError;
+}
+
 /** Where a watch begins, and what ends it. */
 export interface WatchOptions {
   /**
-   * The watch tells the changes after this version: that of an entry, a list or a commit. Without it, the loop first
-   * asks for the present version, and a write that is made meanwhile may not be told, even one of this client.
+   * Deliver the changes after this version: that of an entry, a list or a commit. By default the watch starts at the
+   * current version, and sees every write that this client issues after creating it.
    */
   readonly after?: string | undefined;
   /** Ends the watch without an error. */
   readonly signal?: AbortSignal | undefined;
+  /** Called when the watch connects, and when it is disconnected. If it throws, the watch fails. */
+  readonly onStatus?: ((status: WatchStatus) => void) | undefined;
 }
 
-const FIRST_PAUSE_MS = 20;
-const MAX_PAUSE_MS = 1_000;
+/** A subscription that lasted this long resets the backoff, even if nothing was written meanwhile. */
+const STABLE_MS = 1_000;
+/**
+ * How long writes wait for a new watch to subscribe once its start version is known. A burst that overtook the
+ * subscription could push that version out of the node's history.
+ */
+const SUBSCRIBE_GRACE_MS = 100;
 
 /** Where the news comes from. */
-export type NewsSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "news">;
+export type NewsSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "news"> & {
+  readonly client: Pick<StoreCalls["client"], "holdWrites">;
+};
+
+/** One per client, shared by its watches and lock waiters in all databases. */
+const reconnectors = new WeakMap<NewsSource["client"], Reconnector>();
 
 /** News without repetition, whichever nodes it comes from. */
 export class NewsWalk {
   readonly #calls: NewsSource;
   readonly #watch: Omit<Watch, "afterVersion">;
-  readonly #signal: AbortSignal | undefined;
+  readonly #reconnector: Reconnector;
+  readonly #onStatus: WatchOptions["onStatus"];
+  readonly signal: AbortSignal | undefined;
+  /** Called whenever a node accepts the subscription. */
+  onConnected: (() => void) | undefined;
+  /** Undefined before the first attempt has ended, and between walks. */
+  #connected: boolean | undefined;
   /** The reader has had everything up to this version, and has asked for more. */
   #version: number;
   /** The entry after that, of which a part has been handed out. */
@@ -61,11 +81,23 @@ export class NewsWalk {
   #fruitless = 0;
   #forgetful = 0;
 
-  constructor(calls: NewsSource, { afterVersion, ...watch }: Watch, signal?: AbortSignal) {
+  constructor(
+    calls: NewsSource,
+    { afterVersion, ...watch }: Watch,
+    signal?: AbortSignal,
+    onStatus?: WatchOptions["onStatus"],
+  ) {
     this.#calls = calls;
     this.#watch = watch;
     this.#version = afterVersion;
-    this.#signal = signal;
+    this.signal = signal;
+    this.#onStatus = onStatus;
+    this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
+    reconnectors.set(calls.client, this.#reconnector);
+  }
+
+  get connected(): boolean {
+    return this.#connected === true;
   }
 
   get version(): number {
@@ -74,33 +106,95 @@ export class NewsWalk {
 
   /** Whether the signal has ended the walk. */
   get isOver(): boolean {
-    return this.#signal?.aborted === true;
+    return this.signal?.aborted === true;
   }
 
   /**
    * Yields the changes of one entry at a time; a version without changes yields nothing. Ends with the signal.
    *
    * @param maxFruitless also ends after so many attempts in a row that brought nothing
+   * @param signal replaces the constructor's signal for this walk
+   * @param holdWrites whether the client's subsequent writes wait for the watch to start
    */
-  async *walk(maxFruitless = Infinity): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
-    let pauseMs = FIRST_PAUSE_MS;
-    while (!this.isOver && this.#fruitless < maxFruitless) {
-      const startedAt = this.#version;
-      try {
-        // Without this, a connection that breaks before the first news would leave a gap.
-        if (this.#version === 0) this.#version = await this.#calls.version({ signal: this.#signal });
-        yield* this.#connection();
-      } catch (error) {
-        if (this.isOver) return;
-        if (isFinalError(error)) throw error;
+  async *walk(
+    maxFruitless = Infinity,
+    signal: AbortSignal | undefined = this.signal,
+    holdWrites = false,
+  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
+    const releaseWrites = holdWrites ? this.#calls.client.holdWrites() : undefined;
+    let cancelGrace: (() => void) | undefined;
+    const onStarted = () => {
+      cancelGrace?.();
+      cancelGrace = undefined;
+      releaseWrites?.();
+    };
+    try {
+      if (this.#version === 0) await this.#readStartVersion(signal);
+      if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
+      while (!signal?.aborted && this.#fruitless < maxFruitless) {
+        const madeProgress = yield* this.#attempt(signal, onStarted);
+        this.#fruitless = madeProgress ? 0 : this.#fruitless + 1;
+        if (madeProgress) this.#forgetful = 0;
+        await backOff(this.#calls.platform, this.#fruitless, signal);
       }
-      const isFruitful = this.#version > startedAt;
-      this.#fruitless = isFruitful ? 0 : this.#fruitless + 1;
-      if (isFruitful) this.#forgetful = 0;
-      pauseMs = isFruitful ? FIRST_PAUSE_MS : Math.min(2 * pauseMs, MAX_PAUSE_MS);
-      const { platform } = this.#calls;
-      await pause(platform, pauseMs * (0.5 + platform.random() / 2), this.#signal);
+    } finally {
+      onStarted();
+      this.#connected = undefined;
     }
+  }
+
+  /** Without a start version, a connection that breaks before its first response would leave a gap. */
+  async #readStartVersion(signal: AbortSignal | undefined): Promise<void> {
+    while (!signal?.aborted) {
+      try {
+        this.#version = await this.#calls.version({ signal });
+        return;
+      } catch (error) {
+        if (!signal?.aborted) this.#handleError(error);
+      }
+      // The delay does not grow: writes are waiting, and reads already share the client's leader search.
+      await backOff(this.#calls.platform, 0, signal);
+    }
+  }
+
+  /** Subscribes once, when the reconnector allows it. Returns whether the subscription made progress. */
+  async *#attempt(
+    signal: AbortSignal | undefined,
+    onSent: () => void,
+  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, boolean> {
+    const { platform } = this.#calls;
+    const startVersion = this.#version;
+    let connectedAtMs = Infinity;
+    const report = await this.#reconnector.acquire(signal);
+    queueMicrotask(onSent); // the request below is issued synchronously
+    try {
+      yield* this.#connection(signal, (isAccepted) => {
+        report("responded");
+        if (!isAccepted) return;
+        connectedAtMs = platform.now();
+        this.#setStatus({ connected: true });
+        this.onConnected?.();
+      });
+    } catch (error) {
+      if (signal?.aborted) return false;
+      // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
+      report(isRetryable(error) && !(error instanceof NotNowError) ? "unavailable" : "responded");
+      this.#handleError(error);
+    } finally {
+      report("cancelled");
+    }
+    return this.#version > startVersion || platform.now() - connectedAtMs >= STABLE_MS;
+  }
+
+  #handleError(error: unknown): void {
+    if (!isRetryable(error)) throw error;
+    this.#setStatus({ connected: false, error });
+  }
+
+  #setStatus(status: WatchStatus): void {
+    if (this.#connected === status.connected) return;
+    this.#connected = status.connected;
+    this.#onStatus?.(status);
   }
 
   /** One node may have started with an empty history lately, while others still have theirs. */
@@ -110,12 +204,18 @@ export class NewsWalk {
   }
 
   /** The news of one node, for as long as it answers and keeps up with the others. */
-  async *#connection(): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
+  async *#connection(
+    signal: AbortSignal | undefined,
+    onFirstResponse: (isAccepted: boolean) => void,
+  ): AsyncGenerator<Pick<News, "version" | "changes" | "more">, void> {
     const watch: Watch = { ...this.#watch, afterVersion: this.#version };
     let inEntry = 0;
     let isReached = false;
+    let isFirst = true;
     const serverNumber = this.#fruitless === 0 ? undefined : (this.#fruitless - 1) % this.#calls.serverCount;
-    for await (const { news, toldUpTo } of this.#calls.news(watch, { signal: this.#signal, serverNumber })) {
+    for await (const { news, toldUpTo } of this.#calls.news(watch, { signal, serverNumber })) {
+      if (isFirst) onFirstResponse((news[0]?.goneUpTo ?? 0) === 0);
+      isFirst = false;
       for (const { version, changes, more, goneUpTo } of news) {
         if (goneUpTo > 0) return this.#forgotten(goneUpTo);
         if (version <= this.#version) continue; // a node that lags tells what others have told
@@ -132,7 +232,7 @@ export class NewsWalk {
       }
       if (toldUpTo > this.#version) this.#version = toldUpTo;
       if (isReached || toldUpTo === 0 || toldUpTo === this.#version) continue;
-      await this.#requireReached();
+      await this.#requireReached(signal);
       isReached = true;
     }
   }
@@ -141,41 +241,57 @@ export class NewsWalk {
    * A node is behind the watch. Mostly it only lags. But after a backup was put back, the whole cluster is behind, and
    * the watch would be silent about all changes until the versions have grown again.
    */
-  async #requireReached(): Promise<void> {
-    const present = await this.#calls.version({ signal: this.#signal });
+  async #requireReached(signal: AbortSignal | undefined): Promise<void> {
+    const present = await this.#calls.version({ signal });
     if (present >= this.#version) return;
     throw new HistoryGoneError(versionstampOf(this.#version), versionstampOf(present));
   }
 }
 
-/** Errors that no other node would avoid. */
-const FINAL_ERRORS = [
-  ClientClosedError,
-  ForbiddenError,
-  HistoryGoneError,
-  OtherClusterError,
-  PermissionError,
-  RequestError,
-  UnauthenticatedError,
-] as const;
-
-export function isFinalError(error: unknown): boolean {
-  return FINAL_ERRORS.some((FinalError) => error instanceof FinalError);
+/** Whether waiting or switching nodes can cure an error. Any other error, including an unknown one, ends a watch. */
+export function isRetryable(error: unknown): error is ClientError {
+  return error instanceof TooSlowError ||
+    (error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine"));
 }
 
-/** Changes in order: walk it with `for await`. */
-export class ChangeWatch implements AsyncIterable<Change> {
+/** A stream of changes for `for await`. It subscribes when it is created, so iterate it or close it. */
+export class ChangeWatch implements AsyncIterable<Change>, Disposable {
+  /**
+   * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From then on the
+   * watch is certain to see the writes of other clients too.
+   */
+  readonly ready: Promise<void>;
   readonly #news: NewsWalk;
-  /** The rest of the last part, in reverse order. The walk tells it only once, so it waits here for the next loop. */
-  #untold: Change[] = [];
-  /** All loops share one walk. With two, each would tell the same changes. */
-  #walk: ReturnType<NewsWalk["walk"]> | undefined;
-  #fetching: Promise<void> | undefined;
-  #loopCount = 0;
+  #resolveReady: () => void = () => {};
+  #rejectReady: (error: unknown) => void = () => {};
+  /** Changes that no iterator has taken yet, in reverse order. */
+  #buffered: Change[] = [];
+  /** Thrown by the next iterator that needs a change. */
+  #failure: { readonly error: unknown } | undefined;
+  /** Shared by all iterators, so that each change is delivered once. */
+  #subscription: { readonly parts: ReturnType<NewsWalk["walk"]>; readonly abort: () => void } | undefined;
+  #isFetching = false;
+  /** The resume version while the application processes a change; prefetching has already moved past it. */
+  #resumeVersion: number | undefined;
+  /** The open iterators, each with the function that wakes its pending `next()`. */
+  readonly #iterators = new Set<{ wake?: () => void }>();
+  #isClosed = false;
 
   /** Use `store.watch()`. */
   constructor(news: NewsWalk) {
     this.#news = news;
+    this.ready = new Promise((resolve, reject) => {
+      news.onConnected = this.#resolveReady = resolve;
+      this.#rejectReady = reject;
+    });
+    this.ready.catch(() => {}); // awaiting it is optional: the iterator throws the same error
+    if (news.isOver) this.close();
+    else void this.#fetch();
+  }
+
+  /** Whether a node is serving the watch. A disconnection shows once the changes received before it are consumed. */
+  get connected(): boolean {
+    return this.#subscription !== undefined && this.#news.connected;
   }
 
   /**
@@ -184,49 +300,89 @@ export class ChangeWatch implements AsyncIterable<Change> {
    * for more while another still works on its change.
    */
   get resumeAfter(): string {
-    return versionstampOf(this.#news.version);
+    return versionstampOf(this.#resumeVersion ?? this.#news.version);
   }
 
   /**
    * The changes in the order in which they happened. A second loop goes on after the last that the first one got. Loops
    * that run at the same time share the changes: each goes to one of them.
+   *
+   * `return()` takes effect immediately, even while a `next()` is pending. The last iterator to finish unsubscribes.
    */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Change, void> {
-    this.#loopCount++;
+  [Symbol.asyncIterator](): AsyncGenerator<Change, void> {
+    const iterator: { wake?: () => void } = {};
+    this.#iterators.add(iterator);
+    const finish = () => {
+      if (this.#iterators.delete(iterator) && this.#iterators.size === 0) this.#unsubscribe();
+      iterator.wake?.();
+    };
+    return interruptible(this.#iterate(iterator, finish), finish);
+  }
+
+  /** Ends the watch and all loops over it, without an error. */
+  close(): void {
+    this.#isClosed = true;
+    this.#unsubscribe();
+    for (const { wake } of this.#iterators) wake?.();
+  }
+
+  /** Closes the watch at the end of a `using` block. */
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<Change, void> {
     try {
-      while (!this.#news.isOver) {
-        const change = this.#untold.pop();
+      while (this.#iterators.has(iterator) && !this.#isClosed && !this.#news.isOver) {
+        const change = this.#buffered.pop();
+        this.#resumeVersion = change && this.#news.version;
+        const failure = this.#failure;
+        this.#failure = undefined;
+        if (failure !== undefined) throw failure.error;
+        // Prefetch, so that the watch reconnects and reports its status while the application is busy.
+        if (this.#buffered.length === 0 && !this.#isFetching) void this.#fetch();
         if (change !== undefined) yield change;
-        else await (this.#fetching ??= this.#fetch().finally(() => this.#fetching = undefined));
+        else await new Promise<void>((resolve) => iterator.wake = resolve);
       }
     } finally {
-      if (--this.#loopCount === 0) await this.#endWalk();
+      finish();
     }
   }
 
   async #fetch(): Promise<void> {
+    this.#isFetching = true;
     try {
-      const { done, value: part } = await (this.#walk ??= this.#news.walk()).next();
+      const { done, value: part } = await (this.#subscription ??= this.#subscribe()).parts.next();
       if (done) return;
       const version = versionstampOf(part.version);
-      this.#untold = part.changes.map(({ kind, key, value, encoding }) => ({
-        kind,
-        key,
-        value,
-        encoding,
-        version,
-      }))
-        .reverse();
+      this.#buffered = part.changes.map(({ kind, key, value, encoding }) => {
+        return { kind, key, value, encoding, version };
+      }).reverse();
     } catch (error) {
-      this.#walk = undefined; // it has ended, and would tell the next loop nothing for ever
-      throw error;
+      this.#failure = { error };
+      this.#rejectReady(error);
+      this.#unsubscribe();
+    } finally {
+      this.#isFetching = false;
+      for (const { wake } of this.#iterators) wake?.();
     }
   }
 
-  async #endWalk(): Promise<void> {
-    const walk = this.#walk;
-    this.#walk = undefined;
-    await walk?.return();
+  #subscribe() {
+    const controller = new AbortController();
+    const removeListener = onAbort(this.#news.signal, () => this.close());
+    const abort = () => {
+      removeListener();
+      controller.abort();
+    };
+    return { parts: this.#news.walk(Infinity, controller.signal, true), abort };
+  }
+
+  #unsubscribe(): void {
+    this.#subscription?.abort();
+    void this.#subscription?.parts.return();
+    this.#subscription = undefined;
+    this.#resolveReady();
   }
 }
 

@@ -1,0 +1,54 @@
+/** Faults in watch retention, handover and reconnection. */
+import type { SourceMutant } from "../../tools/source_mutants.ts";
+
+export default [
+  {
+    name: "watch-backlog-not-retained",
+    file: "src/kv/change_log.ts",
+    find: "if (mayRetain &&",
+    replace: "if (false &&",
+    test: "tests/kv/watch_test.ts",
+  },
+  {
+    name: "watch-backlog-unbounded",
+    file: "src/kv/change_log.ts",
+    find: "<= hardLimitBytes",
+    replace: "<= Infinity",
+    test: "tests/kv/watch_test.ts",
+  },
+  {
+    name: "watch-no-handover",
+    file: "src/replica/requests.ts",
+    find: "stream.wake()",
+    replace: "stream",
+    test: "tests/replica/watchers_test.ts",
+  },
+  {
+    name: "watch-write-overtakes-start",
+    file: "src/client/store/watch.ts",
+    find: "controller.signal, true",
+    replace: "controller.signal, false",
+    test: "tests/client/watch_lifecycle_test.ts",
+  },
+  {
+    name: "watch-reconnect-not-shared",
+    file: "src/client/store/watch.ts",
+    find: "reconnectors.get(calls.client) ??",
+    replace: "",
+    test: "tests/client/watch_lifecycle_test.ts",
+  },
+  {
+    name: "watch-retries-every-error",
+    file: "src/client/store/watch.ts",
+    find: "if (!isRetryable(error)) throw error;",
+    replace: "",
+    test: "tests/client/watch_lifecycle_test.ts",
+  },
+  {
+    name: "watch-resume-skips-prefetched",
+    file: "src/client/store/watch.ts",
+    find: "this.#resumeVersion ??",
+    replace: "",
+    test: "tests/client/watch_test.ts",
+  },
+] satisfies SourceMutant[];
