@@ -114,3 +114,7 @@ export const MAX_DELETED_PAIRS = 2_000;
 export const MAX_WATCHED = 100;
 /** The most leases at one time. */
 export const MAX_LEASES = 65_536;
+/** How far a restore advances versions: more than the original cluster can have written since the backup. */
+export const RESTORE_VERSION_MARGIN = 4_294_967_296;
+/** The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust versions. */
+export const MAX_ADVANCED_VERSION = 281_474_976_710_656;

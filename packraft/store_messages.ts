@@ -5,6 +5,7 @@
  *
  * Every pair carries its **version**: the index of the entry that wrote it last. It grows with every write, in all of
  * the store, and 0 means that there is no such key. People and Deno KV see it as a versionstamp: 10 bytes, 20 hex digits.
+ * After `advanceVersion`, versions are the log index plus an offset, as are the indexes in responses to writes and reads.
  *
  * @module
  */
@@ -267,6 +268,8 @@ export type StoreCommands = {
   readonly dropSpace: { readonly space: string };
   /** The first pairs of a range, as many as may go at once: to be sent until there are no more. */
   readonly deleteSome: { readonly space: string; readonly from: Uint8Array; readonly before: Uint8Array };
+  /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
+  readonly advanceVersion: { readonly version: number };
 };
 
 /** The second byte of each command; the first is 0, which no `put` begins with. */
@@ -278,6 +281,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   endLease: { number: 5, schema: record({ lease: varint }) },
   dropSpace: { number: 6, schema: record({ space: SPACE }) },
   deleteSome: { number: 7, schema: record({ space: SPACE, from: BOUND, before: BOUND }) },
+  advanceVersion: { number: 8, schema: record({ version: varint }) },
 };
 
 // ----------------------------------------------------------------------------------------- questions

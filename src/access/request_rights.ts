@@ -73,7 +73,7 @@ export function lackFor(
   request: ClientRequest,
   pairsOfLease: PairsOfLease | undefined,
 ): Lack | undefined {
-  const needed = ROLE_FOR[request.type];
+  const needed = pairsOfLease !== undefined && advancesVersion(request) ? "admin" : ROLE_FOR[request.type];
   if (!hasRole(identity, needed)) return { lacks: "role", needed };
   if (identity.scopes === "everywhere") return undefined;
   const leases = pairsOfLease && new LeaseCheck(identity, pairsOfLease);
@@ -160,6 +160,11 @@ function holdsCommand(identity: Identity, command: Uint8Array, leases: LeaseChec
     default:
       return false;
   }
+}
+
+function advancesVersion(request: ClientRequest): boolean {
+  return request.type === "SubmitRequest" && request.command[0] === 0 &&
+    request.command[1] === STORE_COMMANDS.advanceVersion.number;
 }
 
 function holdsQuestion(identity: Identity, question: Uint8Array): boolean {

@@ -8,6 +8,7 @@
  */
 import {
   ByteReader,
+  MAX_ADVANCED_VERSION,
   type Numbered,
   PackraftError,
   STORE_COMMANDS,
@@ -28,6 +29,7 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   endLease: () => FIRST_VERSION,
   dropSpace: ({ space }) => space !== "" ? FIRST_VERSION : UNKNOWN,
   deleteSome: () => FIRST_VERSION,
+  advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
 };
 
 const NAMES = new Map(

@@ -39,7 +39,9 @@ function textOf(command: Uint8Array, shown: Shown): string | undefined {
     case endLease.number:
       return `end lease ${fieldsOf(endLease.schema).lease}`;
     case dropSpace.number:
-      return `drop the database "${fieldsOf(dropSpace.schema).space}"`;
+      return `drop the database ${JSON.stringify(fieldsOf(dropSpace.schema).space)}`;
+    case STORE_COMMANDS.advanceVersion.number:
+      return `advance the version to ${fieldsOf(STORE_COMMANDS.advanceVersion.schema).version}`;
     case deleteSome.number: {
       const { space, from, before } = fieldsOf(deleteSome.schema);
       return `${databaseText(space)}delete the first of ${rangeText(from, before, shown)}`;
@@ -75,5 +77,5 @@ function rangeText(from: Uint8Array, before: Uint8Array, shown: Shown): string {
 }
 
 function databaseText(space: string): string {
-  return space === "" ? "" : `in database "${space}": `;
+  return space === "" ? "" : `in database ${JSON.stringify(space)}: `;
 }

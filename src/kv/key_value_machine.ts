@@ -16,6 +16,7 @@ import {
   ByteReader,
   KEY,
   KEY_VALUE_NAME,
+  MAX_ADVANCED_VERSION,
   MAX_DELETED_PAIRS,
   MAX_LEASES,
   PackraftError,
@@ -94,6 +95,11 @@ export class KeyValueMachine implements StateMachine {
     return this.#state.due;
   }
 
+  /** The version of the entry at `index`, which must not precede the last `advanceVersion`. */
+  versionAt(index: number): number {
+    return index + this.#state.versionOffset;
+  }
+
   passTime(place: EntryPlace): void {
     this.#state.advance(place);
     this.#state.removePast();
@@ -114,7 +120,7 @@ export class KeyValueMachine implements StateMachine {
     const { native } = this.#state.spaces;
     if (command[0] !== NO_PUT) {
       if (!isPair(command)) return NOT_UNDERSTOOD;
-      native.pairs.put(command, place.digest, place.index);
+      native.pairs.put(command, place.digest, this.versionAt(place.index));
       return NO_RESULT;
     }
     if (command[1] === STORE_COMMANDS.delete.number) {
@@ -151,8 +157,19 @@ export class KeyValueMachine implements StateMachine {
         return this.#dropSpace(read(dropSpace.schema, command).space, now);
       case deleteSome.number:
         return this.#deleteSome(read(deleteSome.schema, command), now);
+      case STORE_COMMANDS.advanceVersion.number:
+        return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
     }
     return NOT_UNDERSTOOD;
+  }
+
+  /** The target is absolute, so repeating an import does not use up more versions. */
+  #advanceVersion(target: number, current: number): Uint8Array {
+    if (target > MAX_ADVANCED_VERSION) return NOT_UNDERSTOOD;
+    if (target <= current) return DONE;
+    this.#state.versionOffset += target - current;
+    this.#watches.addGap(current, target);
+    return DONE;
   }
 
   #atomic(atomic: Atomic, now: Moment): Uint8Array {
@@ -281,10 +298,10 @@ export class KeyValueMachine implements StateMachine {
   }
 
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
-    this.#watches.restart(lastApplied);
     this.#state.spaces.discardAll();
     this.#state = new KeyValueState(this.#state.hashSeed, this.#watches, this.#oldData);
     loadPages(pages, this.#state);
+    this.#watches.restart(this.versionAt(lastApplied));
   }
 }
 

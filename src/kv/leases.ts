@@ -13,7 +13,7 @@ import { Heap, type HeapItem } from "./heap.ts";
 export interface Moment {
   readonly timeMs: number;
   readonly elapsedMs: number;
-  /** The index of the entry that led to this moment. */
+  /** The version of the entry that led to this moment: its log index plus the version offset. */
   readonly index: number;
 }
 

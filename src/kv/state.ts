@@ -20,6 +20,8 @@ export class KeyValueState {
   readonly hashSeed: number;
   readonly spaces: Spaces;
   readonly leases = new Leases();
+  /** An entry's version minus its log index. Imports raise it, because a running Raft log cannot skip indexes. */
+  versionOffset = 0;
   #timeMs = 0;
   #elapsedMs = 0;
   #index = 0;
@@ -43,7 +45,8 @@ export class KeyValueState {
   }
 
   get digest(): number {
-    return (this.spaces.digest + this.leases.digest + this.#timeDigest) >>> 0;
+    const offsetDigest = this.versionOffset === 0 ? 0 : scrambled(mixed(1, this.versionOffset));
+    return (offsetDigest + this.spaces.digest + this.leases.digest + this.#timeDigest) >>> 0;
   }
 
   /** When something must be removed that no write removes. */
@@ -60,7 +63,7 @@ export class KeyValueState {
 
   /** Moves the time of the store to that of an entry. */
   advance({ timeMs, elapsedMs, index }: EntryPlace): void {
-    this.#index = index;
+    this.#index = index + this.versionOffset;
     this.#now = undefined;
     if (timeMs === this.#timeMs && elapsedMs === this.#elapsedMs) return;
     this.#timeMs = timeMs;

@@ -4,7 +4,8 @@
  *
  * ```
  * the first page
- *   0      varint version (2), time and elapsed time up to which what is past is gone, number of leases, number of spaces
+ *   0      varint version (2), time and elapsed time up to which what is past is gone, number of leases, number of spaces,
+ *          version offset
  *
  * pages of leases, in the order in which they were granted, until all leases are there
  *   0   4  number of leases in this page, from 1
@@ -43,7 +44,7 @@ const VERSION = 2;
 const ENCODING_BITS = 2;
 
 /** The pages of a state, as it is when the first page is taken. */
-export function* pagesOf({ spaces, leases, now }: KeyValueState): Generator<Uint8Array> {
+export function* pagesOf({ spaces, leases, now, versionOffset }: KeyValueState): Generator<Uint8Array> {
   const captured = spaces.inUse().map(({ name, pairs }) => {
     const { digest, size } = pairs;
     return { name, digest, size, pairs: pairs.capture() };
@@ -51,7 +52,7 @@ export function* pagesOf({ spaces, leases, now }: KeyValueState): Generator<Uint
   try {
     const all = leases.all();
     const dueMs = all.map((lease) => lease.dueMs); // the other two fields cannot change meanwhile
-    yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length]);
+    yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length, versionOffset]);
     yield* itemPages(all.entries(), (writer, [place, { id, ttlMs }]) => {
       writer.varint(id);
       writer.varint(ttlMs);
@@ -120,6 +121,7 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   if (version !== VERSION) throw malformed(`version ${version}, this build reads ${VERSION}`);
   state.advance({ timeMs: head.varint(), elapsedMs: head.varint(), index: 0 });
   const [leaseCount, spaceCount] = [head.varint(), head.varint()];
+  state.versionOffset = head.varint();
   requireEnd(head);
   loadItems(leaseCount, next, (reader) => loadLease(reader, state.leases));
   for (let i = 0; i < spaceCount; i++) loadSpace(next, state);

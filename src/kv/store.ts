@@ -26,6 +26,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return command;
   }
 
+  override versionAt(index: number): number {
+    return this.machine.versionAt(index);
+  }
+
   get pairCount(): number {
     return this.machine.itemCount;
   }

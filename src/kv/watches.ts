@@ -75,6 +75,8 @@ export class Watches {
   readonly #watchers = new Set<StoreWatcher>();
   readonly #marks = new KeyMarks();
   #log: ChangeLog;
+  /** Versions that imports skipped, within the watch history. Both bounds are exclusive. */
+  #gaps: { readonly after: number; readonly before: number }[] = [];
   /** Counts how often a space got its first watcher or lost its last one. */
   #generation = 0;
   /** How many bytes the log had taken in all when the watchers were last woken. */
@@ -101,6 +103,15 @@ export class Watches {
 
   indexOf(space: string): WatchIndex | undefined {
     return this.#indexes.get(space);
+  }
+
+  addGap(after: number, before: number): void {
+    this.#gaps = [...this.#gaps.filter((gap) => gap.before > this.#log.goneUpTo), { after, before }];
+  }
+
+  /** The first version after the gap that contains `version`, if there is one. */
+  findGapEnd(version: number): number | undefined {
+    return this.#gaps.find(({ after, before }) => after < version && version < before)?.before;
   }
 
   changesOf(space: string): SpaceChanges {
@@ -229,6 +240,9 @@ class StoreWatcher implements Watcher, Subscription {
     if (this.#isOver) return undefined;
     const { log } = this.#watches;
     if (this.#isGone) return this.#last(log.goneUpTo);
+    // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup lacks.
+    const gapEnd = this.#watches.findGapEnd(this.watch.afterVersion);
+    if (gapEnd !== undefined) return this.#last(gapEnd);
     this.#catchUp();
     while (this.#from >= 0 && this.#from <= this.#upTo) {
       if (this.#passedCount >= MAX_PASSED) {

@@ -89,6 +89,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return this.#lastApplied;
   }
 
+  /** The index that clients see for the entry just applied. The key-value store adds an offset after an import. */
+  versionAt(index: number): number {
+    return index;
+  }
+
   /** Whether its snapshot has another digest than it had when it was restored: `capture` may have dropped something. */
   get hasOtherDigest(): boolean {
     return this.#hasOtherDigest;
@@ -270,7 +275,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
       throw this.#broken(`gave ${shownKind(result)} for entry ${write.index}; give a Uint8Array, at once`);
     }
     if (result.length > MAX_RESULT_BYTES) result = OVERSIZED_RESULT;
-    return { kind: "done", index: write.index, digest: write.digest | 0, result };
+    return { kind: "done", index: this.versionAt(write.index), digest: write.digest | 0, result };
   }
 
   /**

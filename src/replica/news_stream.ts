@@ -117,7 +117,7 @@ export class NewsStream {
       }
       this.#hasNews = true; // the error follows these last events immediately
     }
-    const toldUpTo = isDrained ? this.#state.lastApplied : 0;
+    const toldUpTo = isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
     return { type: "SubscribeResponse", isOver: this.#isOver, toldUpTo, news };
   }
 

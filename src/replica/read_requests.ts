@@ -116,7 +116,7 @@ export class ReadRequests<Asker> {
   /** Answers from the state machine as it is, or as it will be when there is room for the answer: that is as right. */
   #answerFromHere(asker: Asker, read: Read, ageNow: () => Age): void {
     const { store, answer } = this.#desk;
-    const seen = () => seenAt(store.lastApplied, ageNow());
+    const seen = () => seenAt(store.versionAt(store.lastApplied), ageNow());
     answer(
       asker,
       read.type === "QueryRequest"

@@ -392,7 +392,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         if (entry.kind === "configuration") this.#nameCluster();
         this.#output.applied?.(entry, index, result);
         this.#requests.writes.applied(entry, index, result);
-        if (result?.kind === "done" && result.index === index) executedCount++;
+        if (result?.kind === "done" && result.index === this.store.versionAt(index)) executedCount++;
         stateHashes.push(this.#store.digest);
       });
     }

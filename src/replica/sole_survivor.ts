@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { allSinglesOf, type Configuration } from "../../packraft/mod.ts";
+import { allSinglesOf, type Configuration, RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../machine/mod.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
 import { type Survey, surveyDirectory } from "../storage/directory_survey.ts";
@@ -24,7 +24,7 @@ import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
 import { NO_POSITION, recoverLog } from "../storage/recovery.ts";
 
 /** More than a cluster writes while one of its nodes does not hear of it. */
-export const SKIPPED_ENTRIES = 2 ** 32;
+export const SKIPPED_ENTRIES = RESTORE_VERSION_MARGIN;
 
 /** What a directory has. */
 export interface Survivor {

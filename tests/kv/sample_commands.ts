@@ -16,6 +16,7 @@ const FIELDS: StoreCommands = {
   endLease: { lease: 1 },
   dropSpace: { space: "db" },
   deleteSome: { space: "", from: bytes("k1"), before: bytes("k2") },
+  advanceVersion: { version: 1_000 },
 };
 
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
