@@ -47,10 +47,12 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
   }
   if (io.terminal !== undefined && !given.flags.has("yes")) {
     const keys = database.pairCount === 1 ? "1 key" : `${database.pairCount} keys`;
-    const answer = io.ask(`Database ${name} has ${keys}. To remove it with all of them, type its name: `);
+    const answer = io.ask(
+      `Database ${printable(database.space)} has ${keys}. To remove it with all of them, type its name: `,
+    );
     if (answer !== name) throw new CommandError("declined", `database ${name} is not removed`);
   }
   await store.dropDatabase(database.space);
-  io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${name}\n`);
+  io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${printable(database.space)}\n`);
   return EXIT_CODES.done;
 }

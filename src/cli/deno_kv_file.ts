@@ -3,7 +3,9 @@
  *
  * @module
  */
-import { decodeV8, type EncodedValue, encodeV8, type Lifetime } from "../client/mod.ts";
+import type { EncodedValue, Lifetime } from "../client/mod.ts";
+import { LAST_DATE_MS } from "../client/store/entry.ts";
+import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../encodings/v8_tags.ts";
 import { IoError } from "./io.ts";
 
 const SQLITE_MARK = "SQLite format 3\0";
@@ -28,6 +30,20 @@ export async function isSqliteFile(path: string): Promise<boolean> {
   }
 }
 
+/** The highest version that the database has issued, including those of deleted keys; undefined if unreadable. */
+export async function readDenoKvVersion(path: string): Promise<number | undefined> {
+  const { DatabaseSync } = await import("node:sqlite");
+  try {
+    using tables = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
+    const version = tables.prepare(
+      "select max(version) * 1.0 as highest from (select version from data_version union all select version from kv)",
+    ).get()?.highest;
+    return typeof version === "number" && version >= 0 ? Math.ceil(version) : undefined;
+  } catch {
+    return undefined; // if the keys are unreadable too, denoKvPairs reports why
+  }
+}
+
 /**
  * All pairs that have not expired. They come from the table itself: Deno KV does not tell when a pair expires, and not
  * every key and value that it gives can be turned back into its bytes.
@@ -37,13 +53,19 @@ export async function* denoKvPairs(path: string): AsyncGenerator<ImportedPair, v
   try {
     using tables = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
     const rows = tables.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
+    rows.setReadBigInts(true);
     for (const row of rows.iterate()) {
       const endMs = Number(row.expiration_ms); // negative for never
       if (endMs >= 0 && endMs <= Date.now()) continue;
+      if (!(row.k instanceof Uint8Array && row.v instanceof Uint8Array) || Number.isNaN(endMs)) {
+        throw new TypeError(
+          "table kv has a malformed row: k and v must be blobs, and expiration_ms a number",
+        );
+      }
       yield {
-        key: row.k as Uint8Array,
-        value: valueOf(row.v as Uint8Array, Number(row.v_encoding)),
-        lifetime: endMs < 0 ? {} : { expiresAt: new Date(endMs) },
+        key: row.k,
+        value: valueOf(row.v, Number(row.v_encoding)),
+        lifetime: endMs < 0 ? {} : { expiresAt: new Date(Math.min(endMs, LAST_DATE_MS)) },
       };
     }
   } catch (error) {
@@ -54,11 +76,9 @@ export async function* denoKvPairs(path: string): AsyncGenerator<ImportedPair, v
 function valueOf(value: Uint8Array, number: number): EncodedValue {
   const encoding = ENCODINGS[number];
   if (encoding === undefined) throw new TypeError(`a value has the encoding ${number}, not 1 to 3`);
-  if (encoding !== "v8") return { value, encoding };
-  try {
-    // Written anew, in a version of the format that older engines read too.
-    return { value: encodeV8(decodeV8(value)), encoding };
-  } catch {
-    return { value, encoding }; // an object of Deno, which Deno can read again
+  // As in the KV Connect gateway: Node 20 rejects the newest format, which differs only in this byte.
+  if (encoding === "v8" && value[0] === TAG.version && value[1] === NEWEST_VERSION) {
+    value[1] = WRITTEN_VERSION;
   }
+  return { value, encoding };
 }

@@ -95,7 +95,7 @@ export function tellEntry(
     if (isVersion) io.out(`${entry.version}\n`);
     else if (path !== undefined) io.out(`${path}: ${sizeOf(bytesOf(entry).length)}\n`);
     else {
-      io.out(valueAlone(entry));
+      io.out(bytesOf(entry));
       if (!given.flags.has("raw") && out !== "-") io.out("\n");
     }
   }

@@ -4,19 +4,32 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE, MAX_COMMAND_BYTES, MAX_MUTATIONS } from "../../packraft/mod.ts";
-import { type AtomicOperation, ClientError, RequestError } from "../client/mod.ts";
+import {
+  DEFAULT_DATABASE,
+  MAX_ADVANCED_VERSION,
+  MAX_COMMAND_BYTES,
+  MAX_MUTATIONS,
+  type Mutation,
+  PLAIN_MUTATION,
+  RESTORE_VERSION_MARGIN,
+  versionOf,
+  versionstampOf,
+} from "../../packraft/mod.ts";
+import { ClientError, RequestError } from "../client/mod.ts";
+import { checkedDatabase, encodedValue, keyBytes } from "../client/store/keys.ts";
+import { refusedBy } from "../client/store/refusals.ts";
 import { counted } from "../explanation/phrases.ts";
 import type { ActionContext } from "./client_context.ts";
-import { denoKvPairs, type ImportedPair, isSqliteFile } from "./deno_kv_file.ts";
+import { denoKvPairs, type ImportedPair, isSqliteFile, readDenoKvVersion } from "./deno_kv_file.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
 import { IoError } from "./io.ts";
 import { jsonLine } from "./json.ts";
 import { linesOf } from "./lines.ts";
 import { type JsonObject, keyOfJson, lifetimeOfJson, objectOf, valueOfJson } from "./pair_json.ts";
 import { Progress } from "./progress.ts";
+import { jsonExcerpt } from "./render.ts";
 import { beforeSignalsEnd } from "./stop_signals.ts";
-import { requireCluster, storeOf } from "./store_access.ts";
+import { callsOf, ignoreForbidden, requireCluster } from "./store_access.ts";
 import { chunksOf } from "./text_files.ts";
 import { keyText } from "./typed_keys.ts";
 
@@ -44,7 +57,8 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
   using _onSignals = beforeSignalsEnd(tellUnfinished);
   try {
     if (path !== "-" && await isSqliteFile(path)) {
-      const database = given.values.get("db") ?? DEFAULT_DATABASE;
+      const database = checkedDatabase(given.values.get("db") ?? DEFAULT_DATABASE);
+      await batch.advanceVersion(await readDenoKvVersion(path));
       for await (const pair of denoKvPairs(path)) await batch.add(database, pair, path);
       await batch.flush();
       return tellImported(context, batch);
@@ -53,6 +67,9 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
   } catch (error) {
     if (error instanceof ClientError || error instanceof IoError) tellUnfinished();
     throw error;
+  } finally {
+    // Also after a failure: the keys that were imported stay.
+    if (!isJson && batch.warning !== undefined) io.err(`warning: ${batch.warning}\n`);
   }
 }
 
@@ -73,13 +90,19 @@ async function importLines(
       const pair = objectOf(text, where);
       if (pair.export !== undefined) {
         const pairs = pairCountIn(pair.export, where);
+        const header = parseHeader(pair, where);
         expected += pairs;
-        spacesAfter = Number(pair.spaces_after ?? 0);
+        spacesAfter = header.spacesAfter;
         if (database !== undefined) refuseMerging(database, pair.export as JsonObject, spacesAfter, source);
+        await batch.advanceVersion(header.version);
         progress.expect(pairs);
         continue;
       }
-      await batch.addJson(pair, database ?? `${pair.db ?? DEFAULT_DATABASE}`, where);
+      const db = pair.db ?? DEFAULT_DATABASE;
+      if (typeof db !== "string" || !db.isWellFormed()) {
+        throw new UsageError(`${where}: db must be a database name, got ${jsonExcerpt(db)}`);
+      }
+      await batch.addJson(pair, database ?? db, where);
       count++;
     }
   } catch (error) {
@@ -125,9 +148,25 @@ function pairCountIn(header: unknown, where: string): number {
   );
 }
 
-function tellImported({ io, isJson }: ActionContext, { count: pairs, leftOut }: Batch): number {
-  if (isJson) io.out(jsonLine({ ok: true, pairs, left_out: leftOut.values().reduce((a, b) => a + b, 0) }));
-  else {
+function parseHeader(line: JsonObject, where: string): { version: number | undefined; spacesAfter: number } {
+  const { version } = line.export as JsonObject;
+  const spacesAfter = line.spaces_after ?? 0;
+  if (typeof spacesAfter !== "number" || !Number.isSafeInteger(spacesAfter) || spacesAfter < 0) {
+    throw new UsageError(
+      `${where}: spaces_after must be a non-negative integer, got ${jsonExcerpt(spacesAfter)}`,
+    );
+  }
+  if (version === undefined) return { version, spacesAfter };
+  if (typeof version !== "string" || !/^[0-9a-f]{20}$/.test(version)) {
+    throw new UsageError(`${where}: version must be 20 hex digits, got ${jsonExcerpt(version)}`);
+  }
+  return { version: versionOf(version), spacesAfter };
+}
+
+function tellImported({ io, isJson }: ActionContext, { count: pairs, leftOut, warning }: Batch): number {
+  if (isJson) {
+    io.out(jsonLine({ ok: true, pairs, left_out: leftOut.values().reduce((a, b) => a + b, 0), warning }));
+  } else {
     const rest = [...leftOut].map(([which, count]) => `, and left out ${count} ${which}`).join("");
     io.out(`imported ${counted(pairs, "pair")}${rest}\n`);
   }
@@ -139,11 +178,12 @@ class Batch {
   readonly #context: ActionContext;
   readonly #progress: Progress;
   #space = "";
-  #operation;
   #pending: (ImportedPair & { readonly where: string })[] = [];
   #bytes = 0;
   /** Shrinks when a node refuses a write as too long. Nodes do not tell their `limits.frame_bytes` before. */
   #maxBytes = BATCH_BYTES;
+  #hasVersion = false;
+  #versionProblem: string | undefined;
   /** How many pairs were written. */
   count = 0;
   /** How many were not, by the words for the reason. */
@@ -152,15 +192,48 @@ class Batch {
   constructor(context: ActionContext, progress: Progress) {
     this.#context = context;
     this.#progress = progress;
-    this.#operation = storeOf(context).atomic();
+  }
+
+  /** Set if versions may not be above the file's. */
+  get warning(): string | undefined {
+    const reason = this.#versionProblem ??
+      (this.#hasVersion || this.count === 0 ? undefined : "the file does not record its version");
+    return reason &&
+      `versions were not advanced, so versionstamps and fencing tokens may repeat earlier ones: ${reason}`;
+  }
+
+  /**
+   * Call this before writing the keys, so that a concurrent `setVersionstamped` cannot overwrite them. If versions cannot
+   * advance, the import continues with a warning: the data must remain restorable.
+   */
+  async advanceVersion(fileVersion: number | undefined): Promise<void> {
+    if (fileVersion === undefined) return;
+    this.#hasVersion = true;
+    const calls = callsOf(this.#context);
+    const version = fileVersion + RESTORE_VERSION_MARGIN;
+    if (version > MAX_ADVANCED_VERSION) {
+      const limit = versionstampOf(MAX_ADVANCED_VERSION - RESTORE_VERSION_MARGIN);
+      this.#versionProblem =
+        `the file's version exceeds the limit of ${limit}; check whether the file is corrupt`;
+      return;
+    }
+    const response = await this.#reportIfSlow(calls.command("advanceVersion", { version })).catch(
+      ignoreForbidden,
+    );
+    if (response === undefined && await calls.version() < version) {
+      this.#versionProblem =
+        "that requires the admin role; repeat the import with an admin token before resuming writes";
+    }
   }
 
   async addJson(pair: JsonObject, database: string, where: string): Promise<void> {
     if (pair.leased === true) return this.#leaveOut("that went with a lease");
-    if (Object.hasOwn(Object(pair.key), "no_tuple")) return this.#leaveOut("whose key is no tuple");
     const { space, bytes: key } = keyOfJson(pair.key, database, where);
     // Else it would replace a plain key, which the line does not mean.
-    if (space === "" && (pair.db || Array.isArray(pair.key))) {
+    if (
+      space === "" &&
+      (pair.db || Array.isArray(pair.key) || ["tuple", "no_tuple"].some((name) => name in Object(pair.key)))
+    ) {
       throw new UsageError(
         `${where} has db ${JSON.stringify(pair.db ?? database)}, and would set a plain key; ` +
           'give a name and a tuple, as in {"db":"shop","key":["colour"]}, or leave db out',
@@ -181,10 +254,12 @@ class Batch {
     if (space !== this.#space || isFull) {
       await this.flush();
       this.#space = space;
-      this.#operation = storeOf(this.#context, space).atomic();
     }
     try {
-      this.#operation.set(key, value, lifetime);
+      if (space !== "") checkedDatabase(space);
+      // Only the length is validated: the store accepts database keys that are not tuples, and a backup restores them.
+      keyBytes("", key);
+      encodedValue(space, value);
     } catch (error) {
       throw error instanceof RequestError ? new UsageError(`${where}: ${error.message}`) : error;
     }
@@ -193,13 +268,14 @@ class Batch {
   }
 
   async flush(): Promise<void> {
-    const [pairs, operation, bytes] = [this.#pending, this.#operation, this.#bytes];
+    const [pairs, bytes] = [this.#pending, this.#bytes];
     const [first] = pairs;
     if (first === undefined) return;
-    this.#operation = storeOf(this.#context, this.#space).atomic();
     [this.#pending, this.#bytes] = [[], 0];
     try {
-      await this.#commit(operation);
+      const atomic = { space: this.#space, checks: [], mutations: pairs.map(toMutation) };
+      const { result } = await this.#reportIfSlow(callsOf(this.#context).write(atomic));
+      if (result.status !== "done") throw refusedBy(result);
     } catch (error) {
       if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
       if (pairs.length === 1) {
@@ -215,7 +291,7 @@ class Batch {
     this.#progress.did(pairs.length);
   }
 
-  async #commit(operation: AtomicOperation): Promise<void> {
+  async #reportIfSlow<Result>(write: Promise<Result>): Promise<Result> {
     const { io, isJson } = this.#context;
     const waiting = setTimeout(() => {
       if (!isJson) {
@@ -224,10 +300,14 @@ class Batch {
         );
       }
     }, SILENCE_MS);
-    await operation.commit().finally(() => clearTimeout(waiting));
+    return await write.finally(() => clearTimeout(waiting));
   }
 
   #leaveOut(which: string): void {
     this.leftOut.set(which, (this.leftOut.get(which) ?? 0) + 1);
   }
+}
+
+function toMutation({ key, value, lifetime: { expiresAt, ttlMs = 0 } }: ImportedPair): Mutation {
+  return { ...PLAIN_MUTATION, kind: "set", key, ...value, expiresAtMs: expiresAt?.getTime() ?? 0, ttlMs };
 }

@@ -7,10 +7,11 @@ import type { ClientPlatform } from "../client/mod.ts";
 import { CommandError } from "./errors.ts";
 import { outputAtomBytes, outputPieces } from "./output_pieces.ts";
 import { pauseSync } from "./pause.ts";
+import { escapeForTerminal } from "./render.ts";
 import { consoleColumns, processTerminal, type Terminal, typedChunks } from "./terminal.ts";
 
 export interface CliIo {
-  /** Writes to standard output without changes. */
+  /** Writes to standard output. Pass stored values as bytes: they are escaped if the output is a terminal. */
   out(data: string | Uint8Array): void;
   /** The same for long texts. While the reader is slow, the rest of the text can still arrive. */
   print(text: string): Promise<void>;
@@ -66,6 +67,7 @@ export function processIo(): CliIo {
   const encoder = new TextEncoder();
   return {
     out(data) {
+      if (typeof data !== "string" && Deno.stdout.isTerminal()) data = escapeForTerminal(data);
       try {
         writeOutSync(typeof data === "string" ? encoder.encode(data) : data);
       } catch (error) {

@@ -4,11 +4,13 @@
  *
  * @module
  */
+import { jsonText } from "./render.ts";
+
 export { jsonFrom, jsonOf, snakeCase } from "../explanation/json.ts";
 
 /** One JSON value on a line. */
 export function jsonLine(value: unknown): string {
-  return JSON.stringify(value) + "\n";
+  return jsonText(value) + "\n";
 }
 
 /** Prints an array with one item on each line, for items that arrive one by one. Returns the text to print. */
@@ -18,7 +20,7 @@ export class JsonArray {
   item(value: unknown): string {
     const before = this.#isEmpty ? "[\n" : ",\n";
     this.#isEmpty = false;
-    return before + JSON.stringify(value);
+    return before + jsonText(value);
   }
 
   end(): string {

@@ -93,7 +93,7 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
     io.out(jsonLine({ key: jsonOf(key), ...content, found, ...ageJsonOf(age) }));
   } else {
     if (value !== undefined && path !== undefined) io.out(`${path}: ${sizeOf(value.length)}\n`);
-    // The bytes are printed unchanged, so that the output equals what was put.
+    // Pipes and files get exactly the stored bytes.
     else if (value !== undefined) io.out(value);
     if (value !== undefined && path === undefined && !isRaw) io.out("\n");
     tellAge(io, age);

@@ -4,25 +4,25 @@
  * ```
  * {"key":"colour","value":"green"}                          plain, text
  * {"key":{"hex":"00ff"},"value":{"hex":"00"}}               plain, bytes
- * {"db":"default","key":["users",1],"json":{"name":"ada"}}  in a database, data of JavaScript
+ * {"db":"default","key":["users",1],"json":{"name":"ada"}}  input only: JSON, stored as a V8 value
  * {"db":"default","key":["hits"],"u64":"7"}                 a number of 64 bits
- * {"db":"default","key":["when"],"v8":"ff0f44..."}          data that JSON cannot hold, as V8 writes it
+ * {"db":"default","key":["when"],"v8":"ff0f44..."}          a V8 value, byte for byte
  * {"db":"default","key":{"tuple":"210007ffffffffffff"},...} a tuple that JSON would change, as its bytes
  * ```
  *
  * `expires_at` and `ttl_ms` say when a pair ends. `leased` is true for a pair with a lease. `import` skips such pairs,
- * because a file cannot keep a lease alive. It also skips a key `{"no_tuple":"7701"}`, which no client could read.
+ * because a file cannot keep a lease alive. `{"no_tuple":"7701"}` is a database key that is not a valid tuple.
  *
  * @module
  */
 import { compareBytes } from "../../packraft/mod.ts";
 import { type EncodedValue, encodeTupleKey, encodeV8, type Entry, type Lifetime } from "../client/mod.ts";
 import { tupleIn } from "../encodings/mod.ts";
-import { readableData } from "../explanation/showable_data.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
+import { jsonExcerpt } from "./render.ts";
 import { jsonOfKey, jsonOfPart, partOf, type TypedKey } from "./typed_keys.ts";
-import { isPlainData, u64Bytes } from "./typed_values.ts";
+import { u64Bytes } from "./typed_values.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -51,10 +51,8 @@ function exactJsonOfKey(space: string, key: Uint8Array): unknown {
 function storedJson(entry: Entry): JsonObject {
   if (entry.encoding === "bytes") return { value: jsonOf(entry.value) };
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
-  const read = readableData(entry.value);
-  return read !== undefined && isPlainData(read.data, { isExact: true })
-    ? { json: read.data }
-    : { v8: entry.value.toHex() };
+  // Never decoded: that is unsafe for untrusted values, and encoding them again could change their bytes and size.
+  return { v8: entry.value.toHex() };
 }
 
 /**
@@ -72,6 +70,9 @@ export function keyOfJson(key: unknown, database: string, where: string): TypedK
     const bytes = bytesOfHex(key.tuple, `${where}: tuple`);
     if (tupleIn(bytes) !== undefined) return { space: database, bytes };
     throw new UsageError(`${where}: the key ${key.tuple} is no tuple; give the line as export wrote it`);
+  }
+  if (typeof key === "object" && key !== null && "no_tuple" in key) {
+    return { space: database, bytes: bytesOfHex(key.no_tuple, `${where}: no_tuple`) };
   }
   return { space: "", bytes: bytesOfJson(key, `${where}: the key`) };
 }
@@ -95,7 +96,7 @@ export function valueOfJson(pair: JsonObject, where: string): EncodedValue {
 
 /** The text of a member `u64`. A large number of JSON has lost its last digits when it gets here. */
 export function digitsOfJson(u64: unknown, where: string): string {
-  if (typeof u64 !== "number" || u64 <= Number.MAX_SAFE_INTEGER) return `${u64}`;
+  if (typeof u64 !== "number" || u64 <= Number.MAX_SAFE_INTEGER) return stringify(u64);
   throw new UsageError(
     `${where}: u64 may have been rounded to ${u64}; give a number above ${Number.MAX_SAFE_INTEGER} in quotes`,
   );
@@ -105,12 +106,14 @@ export function lifetimeOfJson(
   { expires_at: expiresAt, ttl_ms: ttlMs }: JsonObject,
   where: string,
 ): Lifetime {
-  const time = expiresAt === undefined ? undefined : new Date(`${expiresAt}`);
+  const time = expiresAt === undefined ? undefined : new Date(stringify(expiresAt));
   if (time !== undefined && !(time.getTime() > 0)) {
-    throw new UsageError(`${where}: expires_at is ${expiresAt}; give a time such as "2030-01-31T12:00:00Z"`);
+    throw new UsageError(
+      `${where}: expires_at is ${stringify(expiresAt)}; give a time such as "2030-01-31T12:00:00Z"`,
+    );
   }
   if (ttlMs !== undefined && !(typeof ttlMs === "number" && Number.isSafeInteger(ttlMs) && ttlMs > 0)) {
-    throw new UsageError(`${where}: ttl_ms is ${JSON.stringify(ttlMs)}; give a whole number of milliseconds`);
+    throw new UsageError(`${where}: ttl_ms is ${jsonExcerpt(ttlMs)}; give a whole number of milliseconds`);
   }
   return { ...(time === undefined ? {} : { expiresAt: time }), ...(ttlMs === undefined ? {} : { ttlMs }) };
 }
@@ -129,16 +132,21 @@ export function objectOf(text: string, where: string): JsonObject {
   );
 }
 
+/** Template literals throw on JSON such as `{"toString":1}`. */
+function stringify(value: unknown): string {
+  return typeof value === "string" ? value : jsonExcerpt(value);
+}
+
 function bytesOfJson(data: unknown, what: string): Uint8Array {
   if (typeof data === "string") return encoder.encode(data);
   const hex = typeof data === "object" && data !== null && "hex" in data ? data.hex : undefined;
   if (typeof hex === "string" && HEX.test(hex)) return Uint8Array.fromHex(hex);
-  throw new UsageError(`${what} is ${JSON.stringify(data)}; give text or {"hex":"00ff"}`);
+  throw new UsageError(`${what} is ${jsonExcerpt(data)}; give text or {"hex":"00ff"}`);
 }
 
 function bytesOfHex(hex: unknown, what: string): Uint8Array {
   if (typeof hex === "string" && HEX.test(hex)) return Uint8Array.fromHex(hex);
-  throw new UsageError(`${what} is ${JSON.stringify(hex)}; give pairs of hex digits, as export wrote them`);
+  throw new UsageError(`${what} is ${jsonExcerpt(hex)}; give pairs of hex digits, as export wrote them`);
 }
 
 /** The encoders do not know the place, and refuse what is beyond their limits with a TypeError, as Deno KV does. */

@@ -10,6 +10,7 @@ import { textOf } from "../explanation/json.ts";
  * joiners of Persian, of Indian scripts and of emoji are normal text.
  */
 const UNPRINTABLE = /[\\\p{Cc}\p{Zl}\p{Zp}]|(?![\u200c\u200d])\p{Cf}/gu;
+const EXCERPT_CHARACTERS = 80;
 
 /**
  * One line for people, different for different bytes. Printable text stays as it is, and `\n`, `\t`, `\r` and `\\` are
@@ -28,6 +29,11 @@ export function printable(text: string): string {
   return text.replaceAll(UNPRINTABLE, (character) => character === "\\" ? character : escaped(character));
 }
 
+/** A stored value for a terminal. Text keeps its newlines and tabs; all other control characters are escaped. */
+export function escapeForTerminal(bytes: Uint8Array): string {
+  return textOf(bytes)?.replaceAll(/[^\n\t]+/g, printable) ?? lineOf(bytes);
+}
+
 /** Reverses {@linkcode lineOf}. Undefined if a backslash begins no valid escape. */
 export function bytesOfLine(line: string): Uint8Array | undefined {
   const parts = line.match(/\\x[0-9a-fA-F]{2}|\\[\\ntr]|[^\\]+/g) ?? [];
@@ -42,7 +48,22 @@ export function bytesOfLine(line: string): Uint8Array | undefined {
 
 /** A value as JSON in one line. It cannot move the cursor either, and parses to the same value. */
 export function jsonText(value: unknown): string {
-  return JSON.stringify(value).replaceAll(UNPRINTABLE, (character) => {
+  return escapeJson(JSON.stringify(value));
+}
+
+/** The start of a parsed JSON value, for error messages. */
+export function jsonExcerpt(value: unknown): string {
+  try {
+    const json = `${JSON.stringify(value)}`;
+    return json.length > EXCERPT_CHARACTERS ? `${json.slice(0, EXCERPT_CHARACTERS)}…` : json;
+  } catch {
+    return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
+  }
+}
+
+/** Escapes what `JSON.stringify` leaves as is, such as the C1 control characters. */
+export function escapeJson(json: string): string {
+  return json.replaceAll(UNPRINTABLE, (character) => {
     if (character === "\\") return character;
     return character.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(
       "",

@@ -321,6 +321,7 @@ moment, and so is each database. The file has its name only when it is whole.`,
     }],
     timeoutMs: LONG_TIMEOUT_MS,
     details: "What else is in the store stays as it is. Some hundred pairs are written at a time. " +
+      "Versions continue above those of the file; that requires the admin role. " +
       "FILE may also be the SQLite file of a Deno.openKv or a denokv; stop the program that writes it first.",
     examples: [
       "drafty client import backup.jsonl",

@@ -9,7 +9,7 @@ import { encodeTupleKey, type KeyPart, tupleIn } from "../encodings/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 import { jsonOf } from "./json.ts";
-import { bytesOfLine, jsonText, lineOf } from "./render.ts";
+import { bytesOfLine, jsonExcerpt, jsonText, lineOf } from "./render.ts";
 
 export interface TypedKey {
   /** "" for plain keys, else the name of a database. */
@@ -99,7 +99,7 @@ export function partOf(part: unknown, where: string): KeyPart {
   }
   throw new UsageError(
     `${where} has ${
-      JSON.stringify(part)
+      jsonExcerpt(part)
     } for a part; give text, a number, true or false, {"bigint":"7"} or {"hex":"00ff"}`,
   );
 }

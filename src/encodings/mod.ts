@@ -14,5 +14,6 @@ export {
 } from "./tuple_key.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
+export { formatV8AsJson, previewV8 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeV8 } from "./v8_writer.ts";

@@ -77,8 +77,8 @@ export class V8Input {
     return this.#view.getFloat64(at, true);
   }
 
-  bigint(): bigint {
-    const bits = this.varint();
+  /** @param bits the sign and length, if the caller has already read them */
+  bigint(bits = this.varint()): bigint {
     const bytes = this.raw(Math.floor(bits / 2));
     let digits = "";
     for (let i = bytes.length - 1; i >= 0; i--) digits += HEX[bytes[i] ?? 0];
@@ -88,8 +88,13 @@ export class V8Input {
 
   /** The next `count` bytes, as a copy. */
   raw(count: number): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.view(count)); // a copy, also of a Buffer
+  }
+
+  /** The next `count` bytes, without copying. */
+  view(count: number): Uint8Array {
     const start = this.#skip(count);
-    return new Uint8Array(this.#bytes.subarray(start, start + count)); // a copy, also of a Buffer
+    return this.#bytes.subarray(start, start + count);
   }
 
   /** The number that follows `tag`, which has been read; undefined if `tag` begins no number. */
@@ -106,25 +111,25 @@ export class V8Input {
     }
   }
 
-  /** The text that follows `tag`, which has been read; undefined if `tag` begins no text. */
-  text(tag: number): string | undefined {
+  /** The text that follows `tag`, which has been read; undefined if `tag` begins no text. Skips what exceeds `maxBytes`. */
+  text(tag: number, maxBytes = Infinity): string | undefined {
     switch (tag) {
       case TAG.latin1:
-        return this.#characters(this.varint(), 1);
+        return this.#characters(this.varint(), 1, maxBytes);
       case TAG.utf16:
-        return this.#characters(this.varint() / 2, 2);
+        return this.#characters(this.varint() / 2, 2, maxBytes);
       case TAG.utf8:
-        return utf8.decode(this.raw(this.varint()));
+        return utf8.decode(this.view(this.varint()).subarray(0, maxBytes));
       default:
         return undefined;
     }
   }
 
-  #characters(count: number, width: 1 | 2): string {
+  #characters(count: number, width: 1 | 2, maxBytes: number): string {
     if (!Number.isInteger(count)) throw this.broken("a text ends within a character");
     let at = this.#skip(count * width);
     let text = "";
-    for (let left = count; left > 0; left -= CHARACTERS_AT_ONCE) {
+    for (let left = Math.min(count, Math.floor(maxBytes / width)); left > 0; left -= CHARACTERS_AT_ONCE) {
       const units = new Array<number>(Math.min(left, CHARACTERS_AT_ONCE));
       for (let i = 0; i < units.length; i++, at += width) {
         units[i] = width === 1 ? this.#view.getUint8(at) : this.#view.getUint16(at, true);

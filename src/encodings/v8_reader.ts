@@ -16,18 +16,11 @@ import {
 import { viewClass } from "./view_class.ts";
 
 /**
- * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object. `makeRegExp`
- * makes what stands for a regular expression; by default it is compiled. `onPart` sees each part that has been read,
- * and whether it is an item of a map or set. It can throw to end a reading that takes too long.
+ * Throws a `TypeError` if the bytes are no such value, or if this runtime lacks the class of an object.
+ * A crafted value can exhaust CPU or memory, so decode only values from writers that you trust.
  */
-export function decodeV8(
-  bytes: Uint8Array,
-  { makeRegExp = RegExp, onPart }: {
-    readonly makeRegExp?: (source: string, flags: string) => object;
-    readonly onPart?: (part: unknown, isItem: boolean) => void;
-  } = {},
-): unknown {
-  return new V8Reader(bytes, makeRegExp, onPart).value();
+export function decodeV8(bytes: Uint8Array): unknown {
+  return new V8Reader(bytes).value();
 }
 
 const CONSTANTS = new Map<number, unknown>([
@@ -44,16 +37,8 @@ class V8Reader {
   readonly #input: V8Input;
   /** The objects in the order in which they began. References name their positions. */
   readonly #objects: object[] = [];
-  readonly #makeRegExp: (source: string, flags: string) => object;
-  readonly #onPart: ((part: unknown, isItem: boolean) => void) | undefined;
 
-  constructor(
-    bytes: Uint8Array,
-    makeRegExp: (source: string, flags: string) => object,
-    onPart?: (part: unknown, isItem: boolean) => void,
-  ) {
-    this.#onPart = onPart;
-    this.#makeRegExp = makeRegExp;
+  constructor(bytes: Uint8Array) {
     this.#input = new V8Input(bytes);
   }
 
@@ -61,12 +46,10 @@ class V8Reader {
     return this.#value(this.#input.tag());
   }
 
-  #value(tag: number, isItem = false): unknown {
-    const part = CONSTANTS.has(tag)
+  #value(tag: number): unknown {
+    return CONSTANTS.has(tag)
       ? CONSTANTS.get(tag)
       : this.#input.number(tag) ?? this.#input.text(tag) ?? this.#object(tag);
-    this.#onPart?.(part, isItem);
-    return part;
   }
 
   #object(tag: number): object {
@@ -183,14 +166,14 @@ class V8Reader {
     const source = this.#text();
     const bits = this.#input.varint();
     const flags = REG_EXP_FLAGS.filter((_, i) => Math.floor(bits / 2 ** i) % 2 === 1).join("");
-    return this.#begun(this.#makeRegExp(source, flags));
+    return this.#begun(new RegExp(source, flags));
   }
 
   /** Reads the items of a map or set up to its end. */
   *#items(end: number): Generator<unknown> {
     let count = 0;
     for (let tag = this.#input.tag(); tag !== end; tag = this.#input.tag()) {
-      yield this.#value(tag, true);
+      yield this.#value(tag);
       count++;
     }
     if (this.#input.varint() !== count) {

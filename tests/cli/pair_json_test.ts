@@ -27,7 +27,7 @@ Deno.test("a pair comes back from its line of JSON as it was", () => {
     assertEquals(lifetimeOfJson(pair, "line 1"), { expiresAt: new Date(5_000), ttlMs: 70 });
     const back = valueOfJson(pair, "line 1");
     assertEquals(back.encoding, stored.encoding);
-    assertEquals(entryOf(key, back).data, entryOf(key, stored).data, line);
+    assertEquals(back.value, stored.value, line);
   }));
 });
 
@@ -46,26 +46,24 @@ Deno.test("a value that JSON would change, blow up or fail on is exported as its
   }
 });
 
-Deno.test("a value that cannot be read, or whose text has no end, is shown by its size", () => {
+Deno.test("unreadable, circular and exponentially large values get a bounded preview", () => {
   const shown = (value: Uint8Array) => {
     const entry = entryOf(new Uint8Array(1), { value, encoding: "v8" });
     assertEquals(valueAlone(entry), valueLine(entry));
     return [valueLine(entry), valueJson(entry)];
   };
-  assertEquals(shown(OF_DENO), ["(4 bytes, which only their writer can read)", { v8: "ff0f5c01" }]);
+  assertEquals(shown(OF_DENO), ["(4 bytes, no preview available)", { v8: "ff0f5c01" }]);
   const doubled = encodeV8(DOUBLED);
-  assertEquals(shown(doubled), [
-    `(${doubled.length} bytes, with too many repeated parts to show)`,
-    { v8: doubled.toHex() },
-  ]);
+  const [preview, json] = shown(doubled);
+  assertEquals([`${preview}`.length, json], [10_001, { v8: doubled.toHex() }]);
   const tags = ["a"];
   assertEquals(shown(encodeV8([tags, tags])), ['[["a"],["a"]]', [["a"], ["a"]]]);
   const around: unknown[] = [tags];
   around.push(around);
-  assertEquals(shown(encodeV8(around))[0], '<ref *1> [ [ "a" ], [Circular *1] ]');
+  assertEquals(shown(encodeV8(around))[0], '[ [ "a" ], [Circular] ]');
   const circle: unknown[] = [];
   circle.push(circle, circle);
-  assertEquals(shown(encodeV8(circle))[0], "<ref *1> [ [Circular *1], [Circular *1] ]");
+  assertEquals(shown(encodeV8(circle))[0], "[ [Circular], [Circular] ]");
 });
 
 Deno.test("a line that is no pair is refused, with its number and what one looks like", () => {
@@ -96,7 +94,7 @@ Deno.test("what is typed is bytes under a plain key, and text under a tuple, unl
   assertEquals(shown(typedValue(NO_OPTIONS, "shop", "green")), ["v8", '"green"', "green"]);
   assertEquals(shown(typedValue(as("json"), "", '{"a": [1]}')), ["v8", '{"a":[1]}', '{"a":[1]}']);
   assertEquals(shown(typedValue(as("u64"), "shop", "7")), ["u64", "7", "7"]);
-  assertEquals(shown({ value: encodeV8(new Map([["a", 1]])), encoding: "v8" })[1], 'Map(1) { "a" => 1 }');
+  assertEquals(shown({ value: encodeV8(new Map([["a", 1]])), encoding: "v8" })[1], 'Map { "a" => 1 }');
   assertThrows(() => typedValue(as("u64"), "", "many"), UsageError, "many is no number of 64 bits");
   assertThrows(() => typedValue(as("json"), "", "{"), UsageError, "the value is no JSON");
   assertThrows(() => typedValue(as("xml"), "", "x"), UsageError, "give text, json, bytes or u64");

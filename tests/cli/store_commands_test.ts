@@ -126,13 +126,13 @@ processTest(
   async (fixture) => {
     Deno.writeTextFileSync(
       `${fixture.folder}/old.jsonl`,
-      '{"key":"e","value":"old","expires_at":"2001-01-01"}\n{"db":"x","key":{"no_tuple":"77"},"value":""}',
+      '{"key":"e","value":"old","expires_at":"2001-01-01"}',
     );
     await fixture.client.put("e", "live");
     const { out } = await fixture.run("import", "old.jsonl");
     assertEquals(
       out,
-      "imported 0 pairs, and left out 1 whose time is up, and left out 1 whose key is no tuple\n",
+      "imported 0 pairs, and left out 1 whose time is up\n",
     );
     assertEquals((await fixture.run("get", "e")).out, "live\n");
     await fixture.client.delete("e");

@@ -91,33 +91,20 @@ testOnLoopback("a long page of keys counts until it has left", async () => {
 
 Deno.test("a value that only Deno can read does not end the list of keys", () => {
   const value = Uint8Array.of(0xff, 0x0f, 0x5c, 0x01);
-  assertEquals(shownValue({ value, encoding: "v8" }), "(4 bytes, which only their writer can read)");
+  assertEquals(shownValue({ value, encoding: "v8" }), "(4 bytes, no preview available)");
 });
 
-Deno.test("a value that names its parts again and again is not written out", () => {
+Deno.test("the dashboard truncates values that are large or expand through references", () => {
   const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
-  const hundredOf = (part: unknown) => Array.from({ length: 100 }, () => part);
-  assertMatch(shown(hundredOf(hundredOf(hundredOf(1)))), /too many repeated parts/);
-  assertMatch(shown(hundredOf([2n ** 60_000n])), /too many repeated parts/);
-  assertMatch(shown(hundredOf([Object(2n ** 60_000n)])), /too many repeated parts/);
-  assertMatch(shown(hundredOf(new String("a".repeat(60_000)))), /too many repeated parts/);
-  const error = Object.assign(new Error("a".repeat(4_000)), { stack: "" });
-  assertMatch(shown(hundredOf(error)), /too many repeated parts/);
-  assertEquals(shown([/a+/gi]), "[ /a+/gi ]");
-  const shared = { role: "x" };
-  assertMatch(
-    shown(Array.from({ length: 500 }, (_, id) => ({ id, shared }))),
-    /^\[ \{ id: 0, shared: \{ role/,
-  );
-  const twice = { a: 1 };
-  assertEquals(shown([twice, twice]), "[ { a: 1 }, { a: 1 } ]");
-});
-
-Deno.test("the page stops reading a value of very many parts, and sooner if they are slow to make", () => {
-  const shown = (data: unknown) => shownValue({ value: serialize(data), encoding: "v8" });
-  const numbers = Array.from({ length: 5_000 }, (_, at) => at);
-  assertMatch(shown(numbers), /^\[ 0, 1, /);
-  for (const text of [Array(70_000).fill(0), new Set(numbers), numbers.map(() => new Error())].map(shown)) {
-    assertMatch(text, /^\(\d+ bytes, with too many parts to show\)$/);
-  }
+  const repeat = (item: unknown) => Array.from({ length: 200 }, () => item);
+  const items = [
+    repeat(repeat(1)),
+    [2n ** 60_000n],
+    Object(2n ** 60_000n),
+    new String("a".repeat(60_000)),
+    new Error("a".repeat(4_000)),
+    new Set(Array(5_000).keys()),
+    Array(70_000).fill(0),
+  ];
+  for (const item of items) assertMatch(shown(repeat(item)), /^.{2000}…$/);
 });

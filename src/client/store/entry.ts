@@ -8,7 +8,7 @@ import { decodeTupleKey, decodeU64, decodeV8, type KeyPart } from "../../encodin
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /** The store takes later times than a `Date` can hold. An invalid `Date` would end every export that meets it. */
-const LAST_DATE_MS = 8_640_000_000_000_000;
+export const LAST_DATE_MS = 8_640_000_000_000_000;
 
 /** A pair of the store. */
 export class Entry {

@@ -4,9 +4,8 @@
  * @module
  */
 import { type EncodedValue, Entry } from "../../client/mod.ts";
-import { tupleIn } from "../../encodings/mod.ts";
+import { previewV8, tupleIn } from "../../encodings/mod.ts";
 import { textOf } from "../../explanation/json.ts";
-import { showableData } from "../../explanation/showable_data.ts";
 
 /** A pair for the page. */
 export interface ShownPair {
@@ -20,12 +19,6 @@ export interface ShownPair {
 const MAX_CHARACTERS = 2_000;
 /** In UTF-8. */
 const MAX_CHARACTER_BYTES = 4;
-/** A text may be longer than its value by about this much. Much more would hold up the node for seconds. */
-const MAX_REPEATED_CHARACTERS = 200_000;
-/** `Deno.inspect` names the parts at this depth, and shows nothing of what is in them. */
-const MAX_DEPTH = 5;
-/** As many as a value of Deno KV has bytes. */
-const MAX_PARTS = 65_536;
 
 export function shownPair(space: string, entry: Entry): ShownPair {
   return {
@@ -42,7 +35,7 @@ export function shownKey(space: string, key: Uint8Array): string {
 
 export function shownValue({ value, encoding }: EncodedValue): string {
   if (encoding === "bytes") return cut(shownBytes(beginningOf(value)));
-  if (encoding === "v8") return shownV8(value);
+  if (encoding === "v8") return previewV8(value, MAX_CHARACTERS);
   return `${new DataView(value.buffer, value.byteOffset).getBigUint64(0, true)}`;
 }
 
@@ -53,17 +46,6 @@ function beginningOf(value: Uint8Array): Uint8Array {
   let end = least;
   while (end < least + MAX_CHARACTER_BYTES && goesOn(end)) end++;
   return value.subarray(0, end);
-}
-
-function shownV8(value: Uint8Array): string {
-  const characters = value.length + MAX_REPEATED_CHARACTERS;
-  const shown = showableData(value, {
-    characters,
-    partCharacters: MAX_CHARACTERS,
-    depth: MAX_DEPTH,
-    parts: MAX_PARTS,
-  });
-  return "data" in shown ? cut(shownData(shown.data)) : shown.instead;
 }
 
 function shownBytes(bytes: Uint8Array): string {

@@ -17,7 +17,7 @@ export function logLine(format: LogFormat, line: string, { level, fields }: LogD
   const [prefix = "", node, turn] = /^(?:node (\d+) )?(?:(turn-\d+) )?/.exec(line) ?? [];
   const text = line.slice(prefix.length);
   const [luid] = LUID.exec(text) ?? [];
-  return JSON.stringify({
+  return onOneLine(JSON.stringify({
     time,
     level,
     ...(node === undefined ? {} : { node: Number(node) }),
@@ -25,7 +25,7 @@ export function logLine(format: LogFormat, line: string, { level, fields }: LogD
     ...(luid === undefined ? {} : { luid }),
     ...fields,
     text,
-  });
+  }));
 }
 
 /**

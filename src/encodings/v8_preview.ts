@@ -1,0 +1,270 @@
+/**
+ * Formats untrusted V8-serialized values without deserializing them.
+ *
+ * Any writer can store any bytes, and deserializing them is unsafe: resizable buffers exhaust the process's memory
+ * mappings, regular expressions take seconds to compile, and map keys can be chosen to collide. This module translates
+ * the bytes directly to text, creates none of the objects that they describe, and stops at a length limit.
+ *
+ * @module
+ */
+import { V8Input } from "./v8_input.ts";
+import {
+  ERROR_CLASS_TAGS,
+  ERROR_TAG,
+  REG_EXP_FLAGS,
+  TAG,
+  VIEW_FLAGS_VERSION,
+  VIEW_TAGS,
+  VIEW_TRACKS_LENGTH,
+} from "./v8_tags.ts";
+
+const MAX_DEPTH = 100;
+/** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
+const MAX_BIGINT_BYTES = 256;
+const MAX_BUFFER_BYTES = 64;
+const MAX_BYTES_PER_CHARACTER = 4;
+const JSON_LITERALS = new Map<number, string>([[TAG.null, "null"], [TAG.true, "true"], [TAG.false, "false"]]);
+
+/** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
+export function previewV8(bytes: Uint8Array, maxLength: number): string {
+  const output: string[] = [];
+  try {
+    new Formatter(bytes, output, maxLength, false).value();
+    return output.join("");
+  } catch (error) {
+    if (error instanceof LimitError) return `${output.join("").toWellFormed()}…`;
+    return `(${bytes.length} bytes, no preview available)`;
+  }
+}
+
+/** The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters. */
+export function formatV8AsJson(bytes: Uint8Array, maxLength: number): string | undefined {
+  const output: string[] = [];
+  try {
+    new Formatter(bytes, output, maxLength, true).value();
+    return output.join("");
+  } catch {
+    return undefined;
+  }
+}
+
+class LimitError extends Error {}
+
+/** The target of a back-reference: a range of output chunks, without `end` while incomplete, or a buffer's contents. */
+type Referent = { readonly start: number; end?: number } | Uint8Array;
+
+class Formatter {
+  readonly #input: V8Input;
+  readonly #output: string[];
+  readonly #json: boolean;
+  /** The space inside brackets and after separators. */
+  readonly #space: string;
+  /** Indexed by V8's object id. */
+  readonly #referents: Referent[] = [];
+  #remaining: number;
+  #depth = 0;
+
+  constructor(bytes: Uint8Array, output: string[], maxLength: number, json: boolean) {
+    this.#input = new V8Input(bytes);
+    this.#output = output;
+    this.#remaining = maxLength;
+    this.#json = json;
+    this.#space = json ? "" : " ";
+  }
+
+  /** Every value writes at least one character, so the length limit also bounds the work. */
+  value(tag = this.#input.tag()): void {
+    const input = this.#input;
+    switch (tag) {
+      case TAG.undefined:
+        return this.#writeNonJson("undefined");
+      case TAG.hole:
+        return this.#writeNonJson("<empty>");
+      case TAG.bigint:
+        return this.#writeNonJson(this.#readBigInt());
+      case TAG.reference:
+        return this.#reference();
+      case TAG.buffer:
+      case TAG.resizableBuffer: {
+        const byteLength = input.varint();
+        if (tag === TAG.resizableBuffer) input.varint();
+        const contents = input.view(byteLength);
+        this.#referents.push(contents);
+        return this.#buffer(contents);
+      }
+    }
+    const literal = JSON_LITERALS.get(tag);
+    if (literal !== undefined) return this.#write(literal);
+    const scalar = this.#readScalar(tag);
+    if (scalar === undefined) this.#referable(() => this.#object(tag));
+    else if (Object.is(scalar, -0)) this.#writeNonJson("-0");
+    else if (typeof scalar === "number" && !Number.isFinite(scalar)) this.#writeNonJson(`${scalar}`);
+    else this.#write(JSON.stringify(scalar));
+  }
+
+  #referable(format: () => void): void {
+    if (this.#depth++ > MAX_DEPTH) throw new LimitError();
+    const referent: Referent = { start: this.#output.length };
+    this.#referents.push(referent);
+    format();
+    referent.end = this.#output.length;
+    this.#depth--;
+  }
+
+  #reference(): void {
+    const referent = this.#referents[this.#input.varint()];
+    if (referent === undefined) throw this.#input.broken("dangling reference");
+    if (referent instanceof Uint8Array) this.#buffer(referent);
+    else if (referent.end === undefined) this.#writeNonJson("[Circular]");
+    else this.#write(this.#output.slice(referent.start, referent.end).join(""));
+  }
+
+  #object(tag: number): void {
+    const input = this.#input;
+    switch (tag) {
+      case TAG.object:
+        return this.#items("{", "}", TAG.objectEnd, (tag) => this.#property(this.#readName(tag)));
+      case TAG.denseArray:
+      case TAG.sparseArray:
+        return this.#array(tag === TAG.denseArray);
+      case TAG.map:
+        this.#writeNonJson("Map ");
+        return this.#items("{", "}", TAG.mapEnd, (tag) => {
+          this.value(tag);
+          this.#write(" => ");
+          this.value();
+        });
+      case TAG.set:
+        this.#writeNonJson("Set ");
+        return this.#items("{", "}", TAG.setEnd, (tag) => this.value(tag));
+      case TAG.date:
+        return this.#writeNonJson(new Date(input.double()).toJSON() ?? "Invalid Date");
+      case TAG.trueObject:
+      case TAG.falseObject:
+        return this.#writeNonJson(`[Boolean: ${tag === TAG.trueObject}]`);
+      case TAG.numberObject:
+        return this.#writeNonJson(`[Number: ${input.double()}]`);
+      case TAG.bigintObject:
+        return this.#writeNonJson(`[BigInt: ${this.#readBigInt()}]`);
+      case TAG.stringObject:
+        return this.#writeNonJson(`[String: ${JSON.stringify(this.#readName())}]`);
+      case TAG.regExp: {
+        const [source, flags] = [this.#readName(), input.varint()];
+        return this.#writeNonJson(
+          `/${source}/${REG_EXP_FLAGS.filter((_, bit) => flags >> bit & 1).join("")}`,
+        );
+      }
+      case TAG.error:
+        return this.#error();
+    }
+    throw input.broken(`unsupported tag ${tag}`);
+  }
+
+  #items(open: string, close: string, endTag: number, formatItem: (tag: number) => void): void {
+    let separator = "";
+    this.#write(open);
+    for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
+      this.#write(separator + this.#space);
+      formatItem(tag);
+      separator = ",";
+    }
+    this.#input.varint(); // the item count
+    this.#write(separator === "" ? close : this.#space + close);
+  }
+
+  /** V8 also uses the sparse format, index-value pairs, for arrays that no longer have holes. */
+  #array(dense: boolean): void {
+    const length = this.#input.varint();
+    let count = 0;
+    this.#items("[", "]", dense ? TAG.denseArrayEnd : TAG.sparseArrayEnd, (tag) => {
+      if (dense && count < length) this.value(tag);
+      else {
+        const name = this.#readName(tag);
+        if (name !== `${count}`) {
+          this.#writeNonJson("");
+          return this.#property(name);
+        }
+        this.value();
+      }
+      count++;
+    });
+    if (this.#input.varint() !== count) this.#writeNonJson(` (length ${length})`);
+  }
+
+  #property(name: string): void {
+    this.#write(`${!this.#json && /^\w+$/.test(name) ? name : JSON.stringify(name)}:${this.#space}`);
+    this.value();
+  }
+
+  /** A typed array is serialized as its buffer followed by a view. */
+  #buffer(contents: Uint8Array): void {
+    const input = this.#input;
+    const write = (name: string, bytes: Uint8Array) => {
+      const hex = Array.from(
+        bytes.subarray(0, MAX_BUFFER_BYTES),
+        (byte) => byte.toString(16).padStart(2, "0"),
+      );
+      this.#writeNonJson(
+        `${name} <${hex.join(" ")}${bytes.length > hex.length ? ` … ${bytes.length} B` : ""}>`,
+      );
+    };
+    if (!input.skipTag(TAG.view)) return write("ArrayBuffer", contents);
+    const [tag, offset, length] = [input.byte(), input.varint(), input.varint()];
+    const flags = input.version >= VIEW_FLAGS_VERSION ? input.varint() : 0;
+    const end = flags & VIEW_TRACKS_LENGTH ? undefined : offset + length;
+    this.#referable(() => write(findName(VIEW_TAGS, tag) ?? "TypedArray", contents.subarray(offset, end)));
+  }
+
+  #error(): void {
+    const input = this.#input;
+    let tag = input.tag();
+    const name = findName(ERROR_CLASS_TAGS, tag);
+    if (name !== undefined) tag = input.tag();
+    this.#writeNonJson(`[${name ?? "Error"}`);
+    for (let hasStack = false; tag !== ERROR_TAG.end; tag = input.tag()) {
+      if (tag === ERROR_TAG.message) this.#write(`: ${this.#readName()}`);
+      else if (tag === ERROR_TAG.cause) {
+        this.#write(", cause: ");
+        this.value();
+      } else if (tag === ERROR_TAG.stack && !hasStack) {
+        hasStack = true; // stacks produce no output, so repeating them would bypass the limit
+        input.text(input.tag(), 0);
+      } else throw input.broken(`unexpected tag ${tag} in an error`);
+    }
+    this.#write("]");
+  }
+
+  /** A number, or enough of a string to reach the length limit; undefined for any other tag. */
+  #readScalar(tag: number): string | number | bigint | undefined {
+    if (tag === TAG.bigint) return undefined;
+    return this.#input.number(tag) ?? this.#input.text(tag, MAX_BYTES_PER_CHARACTER * (this.#remaining + 1));
+  }
+
+  #readName(tag = this.#input.tag()): string {
+    const name = this.#readScalar(tag);
+    if (name === undefined) throw this.#input.broken("expected a string or a number");
+    return `${name}`;
+  }
+
+  #readBigInt(): string {
+    const header = this.#input.varint();
+    const byteLength = Math.floor(header / 2);
+    if (byteLength <= MAX_BIGINT_BYTES) return `${this.#input.bigint(header)}n`;
+    return `BigInt <${this.#input.view(byteLength).length} B>`;
+  }
+
+  #writeNonJson(text: string): void {
+    if (this.#json) throw new TypeError("not representable as JSON");
+    this.#write(text);
+  }
+
+  #write(text: string): void {
+    this.#output.push(text.slice(0, this.#remaining));
+    this.#remaining -= text.length;
+    if (this.#remaining < 0) throw new LimitError();
+  }
+}
+
+function findName(tags: Readonly<Record<string, number>>, tag: number): string | undefined {
+  return Object.keys(tags).find((name) => tags[name] === tag);
+}

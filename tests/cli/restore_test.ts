@@ -1,0 +1,171 @@
+/** Export and import against a real node: versions, exact bytes and malformed files. */
+import { assert, assertEquals, assertGreater, assertLess, assertMatch } from "@std/assert";
+import {
+  MAX_KEY_BYTES,
+  MAX_VALUE_BYTES,
+  RESTORE_VERSION_MARGIN,
+  versionOf,
+  versionstampOf,
+} from "../../packraft/mod.ts";
+import { callsOf, storeOf } from "../../src/cli/store_access.ts";
+import { DraftyClient, encodeTupleKey, encodeV8 } from "../../src/client/mod.ts";
+import { HttpCluster } from "../gateways/http_node.ts";
+import { mutation, range } from "../kv/store_commands.ts";
+import { testOnLoopback } from "../node/loopback.ts";
+import { run, runWith } from "./capture.ts";
+
+async function startCluster() {
+  await using stack = new AsyncDisposableStack();
+  const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const settings = `[access]\ntokens = ${JSON.stringify(`${folder}/tokens.toml`)}`;
+  const config = `${folder}/cluster.toml`;
+  const node = '[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2';
+  Deno.writeTextFileSync(config, `[cluster]\nid = "sight"\n${settings}\n${node}`);
+  for (const role of ["admin", "write"]) {
+    const { exitCode, out, err } = await run("token", "add", role, "--role", role, "--config", config);
+    assertEquals(exitCode, 0, err);
+    Deno.writeTextFileSync(`${folder}/${role}`, out.trim(), { mode: 0o600 });
+  }
+  const cluster = stack.use(new HttpCluster(1, settings));
+  await cluster.start(1);
+  const token = Deno.readTextFileSync(`${folder}/admin`);
+  const client = stack.use(new DraftyClient({ servers: cluster.servers, token, timeoutMs: 60_000 }));
+  const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+  const cli = (args: string[], input = "", role = "admin") => {
+    const stream = () => ReadableStream.from([new TextEncoder().encode(input)]);
+    const options = ["--server", server, "--timeout", "60s", "--token-file", `${folder}/${role}`];
+    return runWith({ stream }, "client", ...options, ...args);
+  };
+  return Object.assign(stack.move(), {
+    folder,
+    cluster,
+    cli,
+    calls: callsOf({ client }),
+    store: storeOf({ client }),
+  });
+}
+
+const LINE = '{"key":"k","value":"v"}';
+const createBackup = (version: string) => `{"export":{"db":null,"version":"${version}","pairs":1}}\n${LINE}`;
+
+testOnLoopback(
+  "after an import, writes, reads, watches and locks agree on versions above the file's",
+  async () => {
+    await using node = await startCluster();
+    const { store, calls, cluster } = node;
+    const { exitCode, err } = await node.cli(["import"], createBackup(versionstampOf(5_000)));
+    assertEquals([exitCode, err.includes("warning")], [0, false], err);
+    const floor = versionstampOf(5_000 + RESTORE_VERSION_MARGIN);
+    assertGreater((await store.get("k"))?.version ?? "", floor);
+
+    const { version } = await store.put("k", "new");
+    assertEquals([(await store.get("k"))?.version, versionstampOf(await calls.version())], [
+      version,
+      version,
+    ]);
+    for await (const { toldUpTo } of calls.news({ space: "", keys: [], ranges: [], afterVersion: 0 })) {
+      assertEquals(versionstampOf(toldUpTo), version);
+      break;
+    }
+    const stamped = await store.atomic().check("k", version).setVersionstamped("queue/", "job").commit();
+    assert(stamped.ok);
+    assert((await store.list({ prefix: "queue/" }).toArray())[0]?.keyText.includes(stamped.version));
+
+    await calls.client.snapshot();
+    await cluster.stop(1);
+    await cluster.start(1, { isNewCluster: false });
+    await using lock = await store.lock("lock");
+    assertGreater(lock.token, stamped.version);
+  },
+);
+
+testOnLoopback("an import that cannot advance versions restores the keys and warns", async () => {
+  await using node = await startCluster();
+  const backup = createBackup(versionstampOf(5));
+  for (
+    const [file, role] of [[backup, "write"], [createBackup("001ffffffffffff00000"), "admin"], [
+      LINE,
+      "admin",
+    ]]
+  ) {
+    const { pairs, warning } = JSON.parse((await node.cli(["import", "--json"], file, role)).out);
+    assertEquals([pairs, typeof warning], [1, "string"], file);
+    assertMatch((await node.cli(["import"], file, role)).err, /^warning: /m);
+    assertLess(await node.calls.version(), 1_000);
+  }
+  // Once an admin has advanced them, a writer has nothing to be warned about.
+  for (const role of ["admin", "write"]) {
+    assertEquals(JSON.parse((await node.cli(["import", "--json"], backup, role)).out).warning, undefined);
+  }
+});
+
+testOnLoopback("versions continue above a Deno KV file's, including those of deleted keys", async () => {
+  await using node = await startCluster();
+  const path = `${node.folder}/kv.sqlite`;
+  const kv = await Deno.openKv(path);
+  await kv.set(["kept"], 1);
+  for (let i = 0; i < 5; i++) await kv.set(["deleted"], i);
+  const last = await kv.atomic().delete(["deleted"]).commit();
+  kv.close();
+  assert(last.ok);
+  assertEquals((await node.cli(["import", path])).exitCode, 0);
+  assertGreater(await node.calls.version(), versionOf(last.versionstamp) + RESTORE_VERSION_MARGIN);
+});
+
+testOnLoopback("export and import preserve any key and value byte for byte", async () => {
+  await using node = await startCluster();
+  const { calls } = node;
+  const space = "\ufeff\x1b\u009b\n";
+  const v8Values = [
+    ...["", "00", "ff0f5303e282ac", "ff104e000000000000f03f", "ff0f00005430"].map((hex) =>
+      Uint8Array.fromHex(hex)
+    ),
+    encodeV8([new ArrayBuffer(1, { maxByteLength: 8_192 })]),
+  ];
+  const mutations = [
+    ...v8Values.map((value, at) => mutation("set", "", value, { key: encodeTupleKey([at]), encoding: "v8" })),
+    mutation("set", "not a tuple", "12345678", { encoding: "u64", expiresAtMs: 2 ** 50 }),
+    mutation("set", "\x15\0", "\ufeffnon-canonical tuple"),
+    mutation("set", "\0".repeat(MAX_KEY_BYTES), new Uint8Array(MAX_VALUE_BYTES)),
+  ];
+  await calls.write({ space, checks: [], mutations });
+  const read = async () =>
+    (await calls.read({ space, ranges: [range()] })).ranges[0]?.pairs
+      .map((pair) => ({ ...pair, value: pair.value.toBase64(), version: 0 }));
+  const before = await read();
+  assertEquals(before?.length, mutations.length);
+  const { out } = await node.cli(["export", "--everything"]);
+  await node.store.dropDatabase(space);
+  assertEquals((await node.cli(["import"], out)).exitCode, 0);
+  assertEquals(await read(), before);
+});
+
+testOnLoopback("a malformed field in an import file is a short usage error", async () => {
+  await using node = await startCluster();
+  const templates = [
+    ...["X", "[X]", '{"tuple":X}', '{"no_tuple":X}'].map((key) => `{"key":${key},"value":""}`),
+    ...["value", "u64", "v8"].map((name) => `{"key":"k","${name}":X}`),
+    ...["db", "ttl_ms", "expires_at"].map((name) => `{"key":["k"],"value":"","${name}":X}`),
+    '{"export":X}',
+    '{"export":{"pairs":0,"version":X}}',
+    '{"export":{"pairs":0},"spaces_after":X}',
+  ];
+  for (const template of templates) {
+    for (const field of ['{"toString":1}', "[".repeat(20_000) + "]".repeat(20_000)]) {
+      const { err } = await node.cli(["import", "--json"], template.replace("X", field));
+      assertEquals(JSON.parse(err).code, "badUsage", template);
+      assertLess(err.length, 400, template);
+    }
+  }
+});
+
+testOnLoopback("a malformed row in a SQLite file is reported as an unreadable file", async () => {
+  await using node = await startCluster();
+  const { DatabaseSync } = await import("node:sqlite");
+  for (const [at, row] of ["null, x'', 3, -1", "x'14', 7, 3, -1", "x'14', x'', 3, 'soon'"].entries()) {
+    const path = `${node.folder}/${at}.sqlite`;
+    using database = new DatabaseSync(path);
+    database.exec(`create table kv (k, v, v_encoding, expiration_ms); insert into kv values (${row})`);
+    assertEquals(JSON.parse((await node.cli(["import", path, "--json"])).err).code, "ioFailed", row);
+  }
+});

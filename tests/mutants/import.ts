@@ -1,0 +1,60 @@
+import type { SourceMutant } from "../../tools/source_mutants.ts";
+
+export default [
+  {
+    name: "snapshots drop the version offset",
+    file: "src/kv/state_pages.ts",
+    find: "state.versionOffset = ",
+    replace: "",
+    test: "tests/kv/advance_version_test.ts",
+  },
+  {
+    name: "advanceVersion can lower the version",
+    file: "src/kv/key_value_machine.ts",
+    find: "target <= current",
+    replace: "false",
+    test: "tests/kv/advance_version_test.ts",
+  },
+  {
+    name: "a watch resumes from a skipped version",
+    file: "src/kv/watches.ts",
+    find: "gapEnd !== undefined",
+    replace: "false",
+    test: "tests/kv/advance_version_test.ts",
+  },
+  {
+    name: "reads report the log index as their version",
+    file: "src/replica/read_requests.ts",
+    find: "store.versionAt(store.lastApplied)",
+    replace: "store.lastApplied",
+    test: "tests/cli/restore_test.ts",
+  },
+  {
+    name: "writers can advance versions",
+    file: "src/access/request_rights.ts",
+    find: "advancesVersion(request)",
+    replace: "false",
+    test: "tests/cli/restore_test.ts",
+  },
+  {
+    name: "import leaves no version margin",
+    file: "src/cli/import_action.ts",
+    find: " + RESTORE_VERSION_MARGIN",
+    replace: "",
+    test: "tests/cli/restore_test.ts",
+  },
+  {
+    name: "get prints raw bytes to a terminal",
+    file: "src/cli/io.ts",
+    find: "escapeForTerminal(data)",
+    replace: "data",
+    test: "tests/cli/terminal_escapes_test.ts",
+  },
+  {
+    name: "drafty log prints raw database names",
+    file: "src/cli/log_command.ts",
+    find: "printable(line)",
+    replace: "line",
+    test: "tests/cli/terminal_escapes_test.ts",
+  },
+] satisfies SourceMutant[];
