@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ClientRequest } from "../../packraft/mod.ts";
+import { type ClientRequest, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
 import { tupleIn } from "../encodings/mod.ts";
 import type { Identity, Scope } from "./identity.ts";
 import { type Lack, lackFor, MAX_LEASED_KEYS, type PairsOfLease } from "./request_rights.ts";
@@ -111,9 +111,10 @@ export class AccessPolicy {
   }
 }
 
-/** The token in the `Authorization` header of an HTTP request: `Bearer TOKEN`. */
+/** The token in the `Authorization` header of an HTTP request: `Bearer TOKEN`. A malformed token counts as missing. */
 export function bearerTokenIn(header: string | null): string | undefined {
-  return /^bearer +(\S+) *$/i.exec(header ?? "")?.[1];
+  const token = /^bearer +([!-~]+) *$/i.exec(header ?? "")?.[1];
+  return token !== undefined && token.length <= MAX_TOKEN_BYTES ? token : undefined;
 }
 
 export const UNAUTHENTICATED: AccessRefusal = {

@@ -56,7 +56,7 @@ export class HttpCluster implements AsyncDisposable {
   }
 
   async get(node: number, path: string): Promise<Answer> {
-    const response = await this.fetch(node, path);
+    const response = await this.fetch(node, path, { headers: { "x-drafty-page": "yes" } });
     return { status: response.status, text: await response.text() };
   }
 

@@ -15,7 +15,8 @@ function pageAt(node: HttpNode, platform: ClientPlatform, door?: Door) {
   const store = door && { counter: door.gateway, identify: () => undefined };
   const page = pageOf({ node: 1, address: { host: HOST, port: node.clientPort } }, platform, store);
   const answerTo = async (path: string, exchange = exchangeWith(HOST)) => {
-    const visit = { request: new Request(`http://${HOST}${path}`), path, peerHost: HOST };
+    const request = new Request(`http://${HOST}${path}`, { headers: { "x-drafty-page": "yes" } });
+    const visit = { request, path, peerHost: HOST };
     return await page.routes.find((route) => route.path === path)?.answer(visit, exchange);
   };
   return Object.assign(answerTo, { [Symbol.dispose]: page.close });

@@ -45,6 +45,24 @@ testOnLoopback("only the page's own code can make the node do something", async 
   assertMatch(await own.text(), /Node 1 has a snapshot up to entry \d+/);
 });
 
+testOnLoopback("requests that need no CORS preflight never reach the store", async () => {
+  await using node = await HttpNode.start();
+  const dashboard = ["databases", "keys?prefix=a", "changes?prefix=a", "snapshot"].map((name) =>
+    `/page/${name}`
+  );
+  for (const path of [...dashboard, "/", "/kv/snapshot_read", "/kv/watch", "/db/a/kv/atomic_write"]) {
+    for (const method of ["GET", "HEAD", "POST", "OPTIONS"]) {
+      // Browsers add Basic credentials from a URL without a preflight.
+      for (const headers of [[], [["authorization", "Basic YTpi"]]]) {
+        const response = await node.fetch(path, { method, headers });
+        await response.body?.cancel();
+        assertMatch(`${response.status}`, /^40[0145]$/, `${method} ${path}`);
+        assertEquals(response.headers.get("access-control-allow-origin"), null);
+      }
+    }
+  }
+});
+
 Deno.test("a long text is shown as text, and as cut, however many bytes its characters have", () => {
   for (const character of ["x", "я", "漢", "🦕"]) {
     const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);

@@ -47,7 +47,7 @@ export function metadataFor(
 }
 
 /** A client that names no versions speaks version 1. */
-function offeredVersions(body: Uint8Array): readonly unknown[] {
+function offeredVersions(body: Uint8Array): readonly number[] {
   if (body.length === 0) return [1];
   const expected = 'the body is not what KV Connect begins with; send {"supportedVersions":[2,3]}';
   if (body.length > MAX_BODY_BYTES) throw badRequest(`${expected}, in at most ${MAX_BODY_BYTES} bytes`);
@@ -55,7 +55,9 @@ function offeredVersions(body: Uint8Array): readonly unknown[] {
     const { supportedVersions } = JSON.parse(new TextDecoder().decode(body)) as {
       supportedVersions?: unknown;
     };
-    if (Array.isArray(supportedVersions)) return supportedVersions;
+    if (Array.isArray(supportedVersions) && supportedVersions.every(Number.isInteger)) {
+      return supportedVersions;
+    }
   } catch {
     throw badRequest(expected);
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import type { CallerRequest, Callers } from "../callers.ts";
 import { Refusal } from "../http/mod.ts";
@@ -55,7 +56,7 @@ export class Visitors {
       "unauthenticated",
       identity === undefined
         ? "this cluster has no tokens, and so the node serves its own machine only; give it some, and one to this client"
-        : "there is no access token; set DENO_KV_ACCESS_TOKEN, here to anything",
+        : `missing or malformed access token; set DENO_KV_ACCESS_TOKEN to any 1 to ${MAX_TOKEN_BYTES} ASCII characters without spaces`,
     );
   }
 

@@ -1,17 +1,12 @@
 /**
  * What an admin can do from the page.
  *
- * Somebody else's page could make a browser send requests here. They would lack the header that only the page's own
- * code sends. A browser first asks whether other pages may send that header, and no node says yes. There are no
- * cookies.
- *
  * @module
  */
 import { type DraftyClient, nameOf } from "../../client/mod.ts";
 import type { Route, Visit } from "../http/mod.ts";
 import { BadQuestion, clientFor, routeFor, TIMEOUT_MS, type Way } from "./visitor.ts";
 
-const HEADER = "x-drafty-page";
 const MAX_BYTES = 4_096;
 
 type Wish = Readonly<Record<string, unknown>>;
@@ -50,7 +45,6 @@ export function actionRoutes(way: Way): readonly Route[] {
 }
 
 async function wishOf({ request }: Visit, { platform }: Way): Promise<Wish> {
-  if (request.headers.get(HEADER) !== "yes") throw new BadQuestion(`the header ${HEADER} is missing`);
   const length = Number(request.headers.get("content-length") ?? Infinity);
   if (!(length <= MAX_BYTES)) throw new BadQuestion(`a wish has at most ${MAX_BYTES} bytes`);
   // Few actions run at once. Whoever holds back a body would keep out all others, also after losing the token.

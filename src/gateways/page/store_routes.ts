@@ -30,7 +30,9 @@ type Answer = (calls: StoreCalls, query: URLSearchParams, visit: Visit) => Promi
 export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
   const get = (path: string, answer: Answer) =>
     routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, visit) => {
-      return answer(new StoreCalls(client, way.platform), new URL(visit.request.url).searchParams, visit);
+      const url = URL.parse(visit.request.url);
+      if (url === null) throw new BadQuestion("malformed request URL or Host header");
+      return answer(new StoreCalls(client, way.platform), url.searchParams, visit);
     });
   const lists = new TaskQueue(LISTS_AT_ONCE);
   const looking = [

@@ -8,6 +8,7 @@ import { bearerTokenIn, type Identity } from "../../access/mod.ts";
 import { ClientError, type ClientPlatform, DraftyClient, type ServerAddress } from "../../client/mod.ts";
 import { type AnswerCounter, type Audience, Refusal, type Route, sentence, type Visit } from "../http/mod.ts";
 
+const DASHBOARD_HEADER = "x-drafty-page";
 const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };
 /** The page gives up after five seconds. */
 export const TIMEOUT_MS = 4_000;
@@ -49,6 +50,7 @@ export function routeFor(
     method,
     audience,
     async answer(visit, exchange) {
+      if (!needsPreflight(visit.request)) return sentence(400, `the header ${DASHBOARD_HEADER} is missing`);
       using client = clientFor(visit, way);
       const make = async () => new TextEncoder().encode(JSON.stringify(await answer(client, visit)));
       try {
@@ -62,6 +64,15 @@ export function routeFor(
       }
     },
   };
+}
+
+/**
+ * Whether a browser would send this request across origins only after a CORS preflight, which nodes never approve. Reads
+ * need the check too: a foreign page cannot see a response, but its timing reveals whether a key prefix exists.
+ * `Sec-Fetch-Site` would not do, because browsers omit it on plain HTTP to hosts other than localhost.
+ */
+function needsPreflight({ headers }: Request): boolean {
+  return headers.get(DASHBOARD_HEADER) === "yes" || bearerTokenIn(headers.get("authorization")) !== undefined;
 }
 
 const STATUSES: Readonly<Record<string, number>> = {

@@ -30,7 +30,11 @@ export function rememberToken(token) {
 export async function ask(path, { headers, ...options } = {}) {
   const token = sessionStorage.getItem(TOKEN);
   const response = await fetch(`page/${path}`, {
-    headers: { ...headers, ...(token === null ? {} : { authorization: `Bearer ${token}` }) },
+    headers: {
+      ...headers,
+      "x-drafty-page": "yes",
+      ...(token === null ? {} : { authorization: `Bearer ${token}` }),
+    },
     cache: "no-store",
     signal: AbortSignal.timeout(LIMIT_MS),
     ...options,
@@ -41,7 +45,7 @@ export async function ask(path, { headers, ...options } = {}) {
 
 /** Asks for something to be done. @param {string} path @param {Record<string, unknown>} wish */
 export function wish(path, wish) {
-  const headers = { "content-type": "application/json", "x-drafty-page": "yes" };
+  const headers = { "content-type": "application/json" };
   return ask(path, { method: "POST", headers, body: JSON.stringify(wish) });
 }
 
