@@ -90,7 +90,7 @@ function rateOf(perSecond: number): string {
  * The line from the leader to a node that follows it. It is broken if there is no leader, or the node does not follow.
  */
 function stemOf(
-  { node, report }: NodePicture,
+  { node, report, rejection }: NodePicture,
   at: number,
   sorted: readonly NodePicture[],
   { leader }: Picture,
@@ -98,6 +98,7 @@ function stemOf(
   if (node === leader) return "";
   const corner = leader === 0 ? "  " : at === sorted.length - 1 ? "└" : "├";
   if (leader === 0) return corner;
+  if (rejection !== null) return `${corner}?`;
   return corner + (report?.leader === leader ? "─" : "╳");
 }
 
@@ -138,7 +139,8 @@ function nodeLines(node: NodePicture, stem: string, part: Part, screen: PictureS
   ];
 }
 
-function roleOf({ report, member }: NodePicture): { name: string; meaning: Meaning | undefined } {
+function roleOf({ report, member, rejection }: NodePicture): { name: string; meaning: Meaning | undefined } {
+  if (rejection !== null) return { name: "running", meaning: "unsettled" };
   if (report === null) return { name: "silent", meaning: "bad" };
   switch (report.role) {
     case "leader":

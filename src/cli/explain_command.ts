@@ -7,6 +7,7 @@ import { nameOf } from "../client/mod.ts";
 import { type ClusterReports, clusterReports, MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { explainCluster, explainNode } from "../explanation/explanation.ts";
 import { statusesOf } from "../explanation/node_status.ts";
+import { isRejection } from "../explanation/silence.ts";
 import type { Arguments } from "./arguments.ts";
 import type { ActionContext } from "./client_context.ts";
 import { targetsOf } from "./client_asking.ts";
@@ -76,7 +77,7 @@ function nodesJson({ reports, unreachable }: ClusterReports): unknown[] {
     return { node, reachable: true, ...rest };
   });
   const silent = unreachable.map(({ node, address, silence }) => (
-    { node: node ?? null, reachable: false, address: nameOf(address), silence }
+    { node: node ?? null, reachable: isRejection(silence), address: nameOf(address), silence }
   ));
   return [...answered, ...silent].sort((a, b) => (a.node ?? 0) - (b.node ?? 0)).map(jsonFrom);
 }

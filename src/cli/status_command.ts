@@ -7,7 +7,7 @@ import { nameOf } from "../client/mod.ts";
 import { MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses, type NodeStatus, statusOf } from "../explanation/node_status.ts";
 import { duration } from "../explanation/phrases.ts";
-import { remedyOf, silenceAt } from "../explanation/silence.ts";
+import { REJECTION_LABELS, remedyOf, silenceAt, SILENCES } from "../explanation/silence.ts";
 import { OBSTACLE_WORDS } from "../explanation/write_obstacles.ts";
 import type { ActionContext } from "./client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "./errors.ts";
@@ -56,8 +56,12 @@ export async function status(context: ActionContext): Promise<number> {
       ? jsonLine(jsonFrom(statuses))
       : statusTable(statuses, io) + clusterLines(statuses, io) + levelLine(statuses),
   );
-  if (!statuses.some(({ reachable }) => reachable)) {
+  if (statuses.every(({ role }) => role === null)) {
     const addresses = context.targets.map(({ address }) => nameOf(address)).join(", ");
+    const rejections = statuses.flatMap(({ rejection }) => rejection ?? []);
+    if (rejections.length > 0) {
+      throw new CommandError("unreachable", `no status from ${addresses}: ${remedyOf(rejections)}`);
+    }
     const silences = await Promise.all(
       context.targets.map(({ address }) => silenceAt(address, context.credentials.platform)),
     );
@@ -88,7 +92,7 @@ function answersIn(statuses: readonly NodeStatus[]): number {
 /** The leader of another cluster serves nobody who means this one. If only strangers answer, there is no need to wait. */
 function withoutStrangers(statuses: readonly NodeStatus[], meant: MeantCluster): readonly NodeStatus[] {
   const own = statuses.filter((one) => !isStranger(one, meant));
-  return own.some(({ reachable }) => reachable) ? own : statuses;
+  return own.some(({ role }) => role !== null) ? own : statuses;
 }
 
 function committedBy(statuses: readonly NodeStatus[]): number {
@@ -106,8 +110,9 @@ function troubleOf(statuses: readonly NodeStatus[], committed: number): string |
   if (stranger !== undefined) return `nodes ${one?.node} and ${stranger.node} belong to different clusters`;
   const members = statuses.filter(({ member }) => member !== null);
   if (members.length === 0) return "no member answers";
-  for (const { node, reachable, role, leader, lastApplied, writeObstacle } of members) {
+  for (const { node, reachable, rejection, role, leader, lastApplied, writeObstacle } of members) {
     if (!reachable) return `node ${node} is down`;
+    if (rejection !== null) return `no status from node ${node} (${SILENCES[rejection]})`;
     if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
     if (leader === null) return `node ${node} knows no leader`;
     // Such a node applies what it could not store, so it does not seem to lag.
@@ -198,7 +203,8 @@ function machineCell({ machine, machineVersion }: NodeStatus): Cell {
 }
 
 /** The role of a node. The colour shows whether that is good. */
-function roleCell({ reachable, role, member }: NodeStatus): Cell {
+function roleCell({ reachable, rejection, role, member }: NodeStatus): Cell {
+  if (rejection !== null) return { text: REJECTION_LABELS[rejection], meaning: "unsettled" };
   if (!reachable || role === null) return { text: "down", meaning: "bad" };
   if (role === "leader") return { text: role, meaning: "good" };
   if (member === null) return { text: `${role}, no member`, meaning: "unsettled" };

@@ -61,7 +61,7 @@ export type Outcome =
   | Exclude<Attempt, { kind: "answered" }>;
 
 /** What later attempts should know of a failure: that the time ran out, or why no connection can succeed. */
-type Cause = "silence" | "slowness" | ClientError;
+type Cause = "silence" | "slowness" | "tooManyConnections" | ClientError;
 
 interface Waiting {
   /** The position in the order of requests on this connection, from 1. */
@@ -271,7 +271,11 @@ export class Connection implements StreamEvents {
     const { transactionId } = envelope;
     if (transactionId === "") {
       // The error concerns the whole connection, which the node will close. It does not say which request caused it.
-      return this.#fail(response.type === "ErrorResponse" ? response.message : "an answer to no request");
+      if (response.type !== "ErrorResponse") return this.#fail("an answer to no request");
+      return this.#fail(
+        response.message,
+        response.reason === "tooManyConnections" ? response.reason : undefined,
+      );
     }
     if (transactionId === HELLO_ID) return this.#greeting.handleAnswer(response);
     const number = numberOfId(transactionId);
@@ -420,6 +424,7 @@ export class Connection implements StreamEvents {
   }
 
   #unansweredOf(waiting: Waiting, reason: string, cause?: Cause): Outcome {
+    if (cause === "tooManyConnections") return { kind: "unreachable", reason, atConnectionLimit: true };
     const isSilence = cause === "silence";
     const isLate = isSilence || cause === "slowness";
     if (waiting.number <= this.#sentUpTo) return { kind: "unanswered", reason, isSilence, isLate };

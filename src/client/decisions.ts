@@ -28,8 +28,13 @@ import { isSameServer, nameOf, type ServerAddress } from "./platform.ts";
 export type Attempt =
   /** `response` is the last response of the answer. */
   | { readonly kind: "answered"; readonly response: ClientResponse }
-  /** No connection was made, so the request was not sent. */
-  | { readonly kind: "unreachable"; readonly reason: string; readonly isSilence?: boolean }
+  /** The connection failed or the node rejected it, so the request was not executed. */
+  | {
+    readonly kind: "unreachable";
+    readonly reason: string;
+    readonly isSilence?: boolean;
+    readonly atConnectionLimit?: boolean;
+  }
   /** No connection was made, and a retry cannot help: this program may not connect there, or its options are wrong. */
   | { readonly kind: "hopeless"; readonly reason: string; readonly error: ClientError }
   /** The request was sent. Then the connection broke, or no answer came in time (`isLate`). */

@@ -16,7 +16,15 @@ import {
 } from "./errors.ts";
 
 interface Trouble {
-  readonly kind: "unreachable" | "hopeless" | "unanswered" | "noLeader" | "noSpace" | "refused";
+  readonly kind:
+    | "unreachable"
+    | "hopeless"
+    | "unanswered"
+    | "tooManyConnections"
+    | "redirected"
+    | "noLeader"
+    | "noSpace"
+    | "refused";
   readonly text: string;
   /** The word of the node for it, where its code does not say all. */
   readonly reason?: string;
@@ -63,7 +71,14 @@ export class Troubles {
         blocked.reason,
       );
     }
-    if (kinds.has("noLeader")) {
+    // Followers still redirect to a leader that is at its connection limit.
+    if (kinds.has("tooManyConnections") && !kinds.has("noLeader")) {
+      return new UnreachableError(
+        `too many connections ${after}: nothing was changed; close some clients, or raise the limit`,
+        "tooManyConnections",
+      );
+    }
+    if (kinds.has("noLeader") || kinds.has("redirected")) {
       return new NoLeaderError(`no leader ${after}: a majority of the nodes must run and reach each other`);
     }
     if (kinds.size === 1 && kinds.has("unreachable")) {
@@ -82,10 +97,13 @@ function listOf(troubles: readonly (readonly [server: string, trouble: Trouble])
 }
 
 function troubleOf(attempt: Attempt, atMs: number): Trouble | undefined {
+  if (attempt.kind === "unreachable" && attempt.atConnectionLimit) {
+    return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
+  }
   if (attempt.kind !== "answered") return { kind: attempt.kind, text: `: ${attempt.reason}`, atMs };
   const { response } = attempt;
   if (response.type === "RedirectResponse") {
-    return { kind: "noLeader", text: ` names node ${response.leader}`, atMs };
+    return { kind: "redirected", text: ` names node ${response.leader}`, atMs };
   }
   if (response.type !== "ErrorResponse") return undefined;
   const { code, message, reason } = response;

@@ -13,7 +13,7 @@ import {
   type ServerAddress,
   UnauthenticatedError,
 } from "../client/mod.ts";
-import { type Silence, silenceAt } from "./silence.ts";
+import { findRejection, type Silence, silenceAt } from "./silence.ts";
 
 /** A node to ask. Its id is unknown if only an address was given. */
 export interface Target {
@@ -82,7 +82,7 @@ export async function clusterReports(
   const isAskedAgain = areLagging || isStale;
   const latest = isAskedAgain ? await askAll(answered, asking) : answers;
   const reports = reportsOf(latest);
-  const refusal = answers.find(({ refusal }) => refusal !== undefined)?.refusal;
+  const refusal = answers.find(({ error }) => error instanceof UnauthenticatedError)?.error;
   if (reports.length === 0 && refusal !== undefined) throw refusal;
   return {
     reports,
@@ -103,17 +103,16 @@ function hasLaggards({ followers, lastLogIndex }: NodeReport): boolean {
   return followers.some(({ matchIndex }) => matchIndex < lastLogIndex);
 }
 
-/**
- * The report of one node; undefined if it does not answer in time.
- *
- * @throws {UnauthenticatedError} if it answers, but not to this token
- */
-export async function reportOf({ address }: Target, asking: Asking): Promise<NodeReport | undefined> {
+/** Requests the report of one node. The result has either the report or the error. */
+export async function fetchReport(
+  { address }: Target,
+  asking: Asking,
+): Promise<{ readonly report?: NodeReport; readonly error?: ClientError }> {
   using client = new DraftyClient({ ...asking, servers: [address], isOneShot: true });
   try {
-    return await client.explain();
+    return { report: await client.explain() };
   } catch (error) {
-    if (error instanceof ClientError && !(error instanceof UnauthenticatedError)) return undefined;
+    if (error instanceof ClientError) return { error };
     throw error;
   }
 }
@@ -129,21 +128,15 @@ interface Answer {
   readonly report: NodeReport | undefined;
   /** Why there is no report. */
   readonly silence?: Silence;
-  /** Set if the node does not know the token. */
-  readonly refusal?: UnauthenticatedError;
+  readonly error?: ClientError;
 }
 
 function askAll(targets: readonly Target[], asking: Asking): Promise<Answer[]> {
   return Promise.all(targets.map(async (target) => {
-    try {
-      const report = await reportOf(target, asking);
-      return report === undefined
-        ? { target, report, silence: await silenceAt(target.address, asking.platform) }
-        : { target, report };
-    } catch (error) {
-      if (!(error instanceof UnauthenticatedError)) throw error;
-      return { target, report: undefined, silence: "closed", refusal: error };
-    }
+    const { report, error } = await fetchReport(target, asking);
+    if (error === undefined) return { target, report };
+    const silence = findRejection(error) ?? await silenceAt(target.address, asking.platform);
+    return { target, report, silence, error };
   }));
 }
 

@@ -17,7 +17,7 @@ import {
   newestConfiguration,
   type NodeReport,
 } from "./cluster_reports.ts";
-import { SILENCES } from "./silence.ts";
+import { isRejection, SILENCES } from "./silence.ts";
 
 /** Some nodes say that a node leads a term. They can be that node itself, or its followers. */
 export interface Claim {
@@ -39,6 +39,8 @@ export class ClusterView {
   readonly claim: Claim | undefined;
   /** The report of the leader, if that node itself claims the highest term for which anybody names a leader. */
   readonly leader: NodeReport | undefined;
+  /** The nodes that are running, but rejected the status request. */
+  readonly rejecting: readonly number[];
   readonly #missing: ReadonlyMap<number, string>;
   readonly #earlier: readonly NodeReport[];
   readonly #answeredAt: ReadonlyMap<number, ServerAddress>;
@@ -56,6 +58,7 @@ export class ClusterView {
     this.claim = newestClaim(reports);
     this.leader = this.claim?.by.find(({ node, role }) => role === "leader" && node === this.claim?.leader);
     this.#missing = new Map(unreachable.map((missing) => [missing.node ?? 0, shownMissing(missing)]));
+    this.rejecting = unreachable.flatMap(({ node, silence }) => isRejection(silence) ? node ?? [] : []);
     this.#earlier = earlier;
     this.#answeredAt = answeredAt;
     this.#advise = advise;
@@ -84,6 +87,12 @@ export class ClusterView {
   /** The address where a silent node was looked for, and the result. Undefined if the node answers. */
   missingAt(node: number): string | undefined {
     return this.#missing.get(node);
+  }
+
+  /** Why a node has no report, as a phrase that follows its name. */
+  describeMissing(node: number): string {
+    const verb = this.rejecting.includes(node) ? "rejects the status request" : "does not answer";
+    return `${verb} at ${this.missingAt(node) ?? "any address that is known"}`;
   }
 
   /** The address where a node has answered, if the members look for it elsewhere. */

@@ -17,7 +17,7 @@ import { explainMixed } from "./mixed_explanation.ts";
 import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./waiting_explanation.ts";
 import { obstacleSentence } from "./write_obstacles.ts";
-import { remedyOf } from "./silence.ts";
+import { isRejection, remedyOf } from "./silence.ts";
 
 /** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
@@ -61,7 +61,9 @@ export function explainNode(cluster: ClusterReports, node: number, advise?: Clus
 
 function noAnswer({ unreachable }: ClusterReports): string {
   const addresses = listOf(unreachable.map(shownMissing));
-  return `No node answers at ${addresses}: ${remedyOf(unreachable.map(({ silence }) => silence))}.`;
+  const causes = unreachable.map(({ silence }) => silence);
+  const verb = causes.some(isRejection) ? "reports its status" : "answers";
+  return `No node ${verb} at ${addresses}: ${remedyOf(causes)}.`;
 }
 
 /** Removes repeated sentences. */
@@ -152,7 +154,7 @@ function explainMissing(view: ClusterView, node: number): string[] {
   const follower = leader?.followers.find(({ id }) => id === node);
   return leader !== undefined && follower !== undefined
     ? [explainFollower(view, leader, follower)]
-    : [`node ${node} does not answer at ${view.missingAt(node) ?? "any address that is known"}`];
+    : [`node ${node} ${view.describeMissing(node)}`];
 }
 
 /** Names the leader, and adds what it says about a node that has reported itself. */

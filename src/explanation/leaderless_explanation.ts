@@ -11,6 +11,7 @@ import { explainMoved, explainStanding } from "./standing_explanation.ts";
 /** Explains a cluster in which no node says that it leads. */
 export function explainNoLeader(view: ClusterView): string[] {
   const { claim, missing } = view;
+  if (view.rejecting.some((node) => view.isVoter(node))) return explainPartialView(view);
   const members = view.reports.filter(({ node }) => view.isMember(node));
   const standing = members.filter(isStanding);
   const notBegun = whyNotBegun(view);
@@ -35,6 +36,21 @@ export function explainNoLeader(view: ClusterView): string[] {
     ...isUncertain
       ? []
       : [`writes and linearizable reads wait for a leader; ${view.adviceOn({ code: "onlyStaleReads" })}`],
+  ];
+}
+
+/** A running voter without a report may be the leader or part of a quorum, so this draws no conclusion about either. */
+function explainPartialView(view: ClusterView): string[] {
+  const { claim } = view;
+  return [
+    claim === undefined
+      ? "none of the nodes that report their status knows a leader"
+      : `node ${claim.leader} leads term ${claim.term} according to ${
+        nodeList(claim.by.map(({ node }) => node))
+      }`,
+    ...view.missing.map((node) => `node ${node} ${view.describeMissing(node)}`),
+    ...view.reports.filter((report) => view.isMember(report.node) && !claim?.by.includes(report))
+      .flatMap((report) => explainOther(view, report)),
   ];
 }
 
@@ -192,7 +208,9 @@ function whatRejoiningAwaits(view: ClusterView, node: number): string {
   if (others.length === 0) {
     return "its own files name no other voter, but there may be more: its log says whom it waits for";
   }
-  const silent = others.filter((voter) => view.reportOf(voter) === undefined);
+  const silent = others.filter((voter) =>
+    view.reportOf(voter) === undefined && !view.rejecting.includes(voter)
+  );
   if (silent.length === 0) return "it asks all other voters what they remember";
   return `it needs an answer of every other voter, and ${nodeList(silent)} ${
     forCount(silent.length, "does", "do")

@@ -48,7 +48,9 @@ function explainQuorum(view: ClusterView, leader: NodeReport): string[] {
 export function explainFollower(view: ClusterView, leader: NodeReport, follower: FollowerReport): string {
   const { id, role } = follower;
   if (role === "voter") return `node ${id} ${stateOf(view, leader, follower)}`;
-  if (view.memberOf(id)?.admission === 0 && view.missingAt(id) !== undefined) {
+  if (
+    view.memberOf(id)?.admission === 0 && view.missingAt(id) !== undefined && !view.rejecting.includes(id)
+  ) {
     const advice = view.adviceOn({
       code: "learnerNotBegun",
       node: id,
@@ -69,7 +71,7 @@ function stateOf(view: ClusterView, leader: NodeReport, follower: FollowerReport
   const log = logOf(view, leader, follower, "has");
   const silence = duration(follower.silentMs);
   if (isUnheard(leader, follower)) {
-    const here = address === undefined ? "answers here, but" : `does not answer at ${address}, and`;
+    const here = address === undefined ? "answers here, but" : `${view.describeMissing(follower.id)}, and`;
     return `${here} node ${leader.node}, the leader, has not heard from it yet`;
   }
   if (isSilent(follower, leader)) {
@@ -77,12 +79,14 @@ function stateOf(view: ClusterView, leader: NodeReport, follower: FollowerReport
       ? `answers here, but node ${leader.node} has heard nothing from it for ${silence}, and looks for it at ${
         peerAddressOf(leader, follower.id)
       }; it ${log}`
-      : `has been silent for ${silence} and does not answer at ${address}; it ${log}`;
+      : `has been silent for ${silence} and ${view.describeMissing(follower.id)}; it ${log}`;
   }
   if (address === undefined) {
     return logOf(view, leader, follower, follower.role === "voter" ? "follows and has" : "has");
   }
-  return `does not answer at ${address}, but node ${leader.node} heard from it ${silence} ago; it ${log}`;
+  return `${
+    view.describeMissing(follower.id)
+  }, but node ${leader.node} heard from it ${silence} ago; it ${log}`;
 }
 
 /**

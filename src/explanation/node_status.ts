@@ -4,23 +4,26 @@
  * @module
  */
 import type { ClientResponseOf, Configuration, WriteObstacle } from "../../packraft/mod.ts";
-import { ClientError, DraftyClient, type ServerAddress } from "../client/mod.ts";
+import { ClientError, DraftyClient, type ServerAddress, UnauthenticatedError } from "../client/mod.ts";
 import {
   type Asking,
   type ClusterReports,
   clusterReports,
+  fetchReport,
   MAX_WAIT_MS,
   newestConfiguration,
   type NodeReport,
-  reportOf,
   type Target,
 } from "./cluster_reports.ts";
 import { silentFollowersOf } from "./cluster_view.ts";
+import { findRejection, isRejection, type Rejection, type Silence } from "./silence.ts";
 
 /** The row of a node in the table. Unknown values are null; for an unreachable node these are all. */
 export interface NodeStatus {
   readonly node: number | null;
   readonly reachable: boolean;
+  /** Why a reachable node rejected the status request. Its own values are then null. */
+  readonly rejection: Rejection | null;
   /** The name of the node's cluster, and its uid. */
   readonly cluster: string | null;
   readonly clusterUid: string | null;
@@ -58,12 +61,13 @@ export async function statusOf(
   target: Target,
   asking: Asking = { timeoutMs: MAX_WAIT_MS },
 ): Promise<NodeStatus> {
-  const [report, host] = await Promise.all([
-    reportOf(target, asking),
+  const [{ report, error }, host] = await Promise.all([
+    fetchReport(target, asking),
     hostReportOf(target.address, asking),
   ]);
+  if (error instanceof UnauthenticatedError) throw error;
   return report === undefined
-    ? { node: target.node ?? null, ...UNREACHABLE }
+    ? statusWithoutReport(target.node, error && findRejection(error))
     : statusFrom(report, host, report.configuration);
 }
 
@@ -83,8 +87,8 @@ export async function statusesOf(
     const own = newestConfiguration(reports.filter((other) => !areStrangers(report, other)));
     return statusFrom(report, address && await hostReportOf(address, asking), own);
   }));
-  const away = unreachable.map(({ node }) => (
-    { node: node ?? null, ...UNREACHABLE, member: membership(configuration, node) }
+  const away = unreachable.map(({ node, silence }) => (
+    { ...statusWithoutReport(node, silence), member: membership(configuration, node) }
   )).filter(({ member }) => configuration === undefined || member !== null);
   return [...here, ...away].sort((a, b) => (a.node ?? 0) - (b.node ?? 0));
 }
@@ -106,6 +110,14 @@ async function hostReportOf(address: ServerAddress, asking: Asking): Promise<Hos
   }
 }
 
+function statusWithoutReport(node: number | undefined, cause: Silence | undefined): NodeStatus {
+  return {
+    node: node ?? null,
+    ...UNREACHABLE,
+    ...isRejection(cause) && { reachable: true, rejection: cause },
+  };
+}
+
 function statusFrom(
   report: NodeReport,
   host: HostReport | undefined,
@@ -115,6 +127,7 @@ function statusFrom(
   return {
     node,
     reachable: true,
+    rejection: null,
     cluster: host?.clusterId ?? null,
     clusterUid: host === undefined || host.clusterUid === "" ? null : host.clusterUid,
     member: membership(configuration, node),
@@ -151,6 +164,7 @@ function membership(
 
 const UNREACHABLE: Omit<NodeStatus, "node"> = {
   reachable: false,
+  rejection: null,
   cluster: null,
   clusterUid: null,
   member: null,

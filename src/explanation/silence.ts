@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { denoPlatform, type ServerAddress } from "../client/mod.ts";
+import { type ClientError, denoPlatform, type ServerAddress } from "../client/mod.ts";
 
 /** The result of a connection to a node that has not answered in time. */
 export type Silence =
@@ -17,8 +17,25 @@ export type Silence =
   | "slow"
   /** The node answers, but the TLS handshake fails. */
   | "untrusted"
-  /** The node answers, but does not know the token. */
-  | "closed";
+  | Rejection;
+
+/** Why a running node rejects a status request, with a short label for tables. */
+export const REJECTION_LABELS = {
+  unauthenticated: "token rejected",
+  tooManyConnections: "connection limit",
+  noTls: "TLS required",
+} as const;
+
+export type Rejection = keyof typeof REJECTION_LABELS;
+
+export function isRejection(cause: string | undefined): cause is Rejection {
+  return cause !== undefined && Object.hasOwn(REJECTION_LABELS, cause);
+}
+
+/** Undefined unless the error proves that the node is running. */
+export function findRejection({ code, reason }: ClientError): Rejection | undefined {
+  return [code, reason].find(isRejection);
+}
 
 /** Texts that follow the address. */
 export const SILENCES: Readonly<Record<Silence, string>> = {
@@ -27,13 +44,18 @@ export const SILENCES: Readonly<Record<Silence, string>> = {
   silent: "not even the machine answers: it is down, or cut off from here",
   untrusted:
     "it runs, but TLS fails: its certificate has ended, is not from the authority in tls.ca, or it has none",
-  closed: "it does not know this token, which others know: its file of tokens is another",
+  unauthenticated: "it is running, but rejects the token: check the token and the node's token file",
+  tooManyConnections:
+    "it is running, but has too many connections: see limits.client_connections and limits.connections_per_address",
+  noTls: "it is running, but requires TLS",
   slow: "it takes connections and says nothing: it is paused, or very busy",
 };
 
 /** What to do if no node answers. */
 export function remedyOf(silences: readonly Silence[]): string {
-  return silences.includes("untrusted")
+  if (silences.includes("unauthenticated")) return "use a token of this cluster";
+  if (silences.includes("tooManyConnections")) return "close some clients, or raise the connection limit";
+  return silences.includes("untrusted") || silences.includes("noTls")
     ? "check tls.ca, and the certificates of the nodes"
     : "start the nodes, or check the addresses";
 }

@@ -9,7 +9,7 @@ import type { AccessPolicy } from "../access/mod.ts";
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import type { ClusterAdviser } from "../explanation/advice.ts";
-import { MAX_WAIT_MS, reportOf } from "../explanation/cluster_reports.ts";
+import { fetchReport, MAX_WAIT_MS } from "../explanation/cluster_reports.ts";
 import { clusterStatuses } from "../explanation/node_status.ts";
 import {
   type LocalConnection,
@@ -111,7 +111,11 @@ export async function openDoor(
     databases,
     routes: [
       ...metricsRoutes(node, metrics, () => listener?.counts, memory),
-      ...healthRoutes(() => reportOf(own, asking), () => platform.now(), () => node.ping()),
+      ...healthRoutes(
+        async () => (await fetchReport(own, asking)).report,
+        () => platform.now(),
+        () => node.ping(),
+      ),
       ...fewAtOnce(MAX_STATUS_VISITS, [
         statusRoute((token) =>
           clusterStatuses([own], { ...asking, ...(token === undefined ? {} : { token }) })

@@ -108,6 +108,10 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     return this.#inFlight > 0 && this.isWelcome();
   }
 
+  get hasRequestsInFlight(): boolean {
+    return this.#inFlight > 0;
+  }
+
   override isWelcome(): boolean {
     return this.refusal === undefined && this.#identity !== undefined;
   }

@@ -25,6 +25,7 @@ import {
   noRoomFor,
   notAllowed,
   refusalWithoutUid,
+  tooManyConnections,
   tooManySubscriptions,
 } from "./client_refusals.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "./connection_table.ts";
@@ -72,6 +73,13 @@ const OWN_SUBSCRIBED_BYTES = 16 * 1024;
  */
 const OVERDRAWN_PART = 3 / 2;
 const SHORT_REQUEST_BYTES = 4 * 1024;
+
+/**
+ * A rejected connection stays open until the client closes it, or for this long. Closing a socket with unread input
+ * resets it, and the client could lose the error. The count is small because they use reserved file descriptors.
+ */
+const REJECTED_GRACE_MS = 250;
+const MAX_REJECTED_CONNECTIONS = 16;
 
 export interface ClientListenerOptions {
   readonly luids: LuidSource;
@@ -126,6 +134,8 @@ export class ClientListener {
   readonly refusals = new Tally();
   readonly #options: ClientListenerOptions;
   readonly #table: ConnectionTable<ClientConnection>;
+  /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
+  readonly #rejected = new Map<ClientConnection, () => void>();
   /** The memory of all requests that have no answer yet. */
   readonly #pending: ByteRoom;
   /** The parts of it that requests keep for as long as their clients like. */
@@ -177,6 +187,7 @@ export class ClientListener {
       idleLimitMs: limits.idleTimeoutMs,
       isCrowded: () => unread.isWanted || this.#answering.isNearlyFull,
       timers,
+      reject: (client, detail) => this.#rejectConnection(client, detail),
       onClosed: (kind, luid, detail) => options.trouble.say(`client ${kind}`, `${luid}: closed, ${detail}`),
     });
     this.#forgetAccess = options.access.onChange(() => this.#closeUnknown());
@@ -294,6 +305,7 @@ export class ClientListener {
     else this.#port.close(oneLess);
     this.#whenDrained(graceMs, () => {
       this.#table.closeAll();
+      for (const client of this.#rejected.keys()) client.close();
       oneLess();
     });
   }
@@ -335,13 +347,26 @@ export class ClientListener {
       whenRoom: (run) => this.#whenRoomForMore(client, () => timers.soon(run)),
       refuse: (transactionId, refusal) => this.#refuse(client, transactionId, refusal),
       broken: ({ code, message }) => trouble.say(`client ${code}`, `${client.luid}: closed, ${message}`),
-      ended: () => this.#table.delete(client),
+      ended: () => {
+        this.#table.delete(client);
+        this.#rejected.get(client)?.();
+        this.#rejected.delete(client);
+      },
     }).begin();
     this.#table.add(client);
   }
 
+  #rejectConnection(client: ClientConnection, detail: string): void {
+    // The error would claim that these requests were not executed.
+    if (client.hasRequestsInFlight) return client.close();
+    if (this.#rejected.size >= MAX_REJECTED_CONNECTIONS) this.#rejected.keys().next().value?.close();
+    this.#rejected.set(client, this.#options.timers.after(REJECTED_GRACE_MS, () => client.close()));
+    this.#refuse(client, "", tooManyConnections(detail));
+  }
+
   /** Handles a request. Returns whether the next one may follow at once. */
   #handle(client: ClientConnection, message: ClientRequest, transactionId: string): boolean {
+    if (this.#rejected.has(client)) return true;
     const bytes = bytesOf(message);
     const number = this.#options.luids.nextNumber("client-request");
     client.expectAnswer();

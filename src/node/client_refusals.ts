@@ -77,6 +77,11 @@ export function noRoomFor(what: string): ClientResponse {
   return { ...refused("busy", message), retryAfterMs: ROOM_RETRY_MS };
 }
 
+/** A connection-level error. It guarantees that no request still without a response was or will be executed. */
+export function tooManyConnections(detail: string): ClientResponse {
+  return { ...refused("busy", detail, "tooManyConnections"), retryAfterMs: ROOM_RETRY_MS };
+}
+
 /** Says what is wrong with the bytes. The error concerns the whole connection, so it names no transaction. */
 export function badRequest(error: PackraftError): ClientResponse {
   const message = `${error.code}: ${error.message}`;

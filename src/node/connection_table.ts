@@ -13,7 +13,7 @@ import { networkOf } from "./addresses.ts";
 import type { Timers } from "./platform.ts";
 import type { TrackedConnection } from "./tracked_connection.ts";
 
-export interface ConnectionTableOptions {
+export interface ConnectionTableOptions<Connection = TrackedConnection> {
   /** The setting for the number of all connections; the log names it. */
   readonly setting: "client_connections" | "peer_connections" | "http_connections";
   readonly maxConnections: number;
@@ -31,6 +31,8 @@ export interface ConnectionTableOptions {
    */
   readonly isCrowded?: () => boolean;
   readonly timers: Pick<Timers, "now" | "after">;
+  /** Closes a connection that exceeds a connection limit, after sending it `detail`. By default nothing is sent. */
+  readonly reject?: (connection: Connection, detail: string) => void;
   /** `kind` is the same for all connections closed for one cause; `detail` describes this one. */
   readonly onClosed: (kind: CloseKind, luid: string, detail: string) => void;
 }
@@ -82,7 +84,7 @@ const GIVING_BACK_MS = 40;
 const STANDSTILL_MS = 100;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
-  readonly #options: ConnectionTableOptions;
+  readonly #options: ConnectionTableOptions<Connection>;
   readonly #connections = new Set<Connection>();
   /** Those that have not spoken, the oldest first. */
   readonly #new = new Set<Connection>();
@@ -96,7 +98,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   /** After the system ran out of descriptors: how many connections are allowed, and since when. */
   #shortage: { readonly maxConnections: number; readonly sinceMs: number } | undefined;
 
-  constructor(options: ConnectionTableOptions) {
+  constructor(options: ConnectionTableOptions<Connection>) {
     this.#options = options;
   }
 
@@ -131,22 +133,23 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   #makeRoomFor(connection: Connection, address: string, count: number): void {
-    const { setting, maxPerAddress, maxNew } = this.#options;
+    const { setting, maxPerAddress, maxNew, reject } = this.#options;
     if (count > maxPerAddress) {
       const detail =
         `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
-      return this.#close(this.#quietestOf(address) ?? connection, "crowded", detail);
+      return this.#close(this.#quietestOf(address) ?? connection, "crowded", detail, reject);
     }
     if (this.#new.size > maxNew) {
       const oldest = this.#new.values().find((other) => !other.isOwedAnAnswer()) ?? connection;
       const detail = `more than ${maxNew} connections that had sent nothing whole (limits.new_connections)`;
-      return this.#close(oldest, "crowded", detail);
+      return this.#close(oldest, "crowded", detail, reject);
     }
     if (this.#connections.size <= this.#maxConnections) return;
     const [most] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
     const ofAll = this.#quietestOf(undefined) ?? connection;
     const quietest = ofAll.isStranger() ? ofAll : this.#quietestOf(most) ?? ofAll;
-    this.#close(quietest, "crowded", `more than ${this.#maxConnections} connections (limits.${setting})`);
+    const detail = `more than ${this.#maxConnections} connections (limits.${setting})`;
+    this.#close(quietest, "crowded", detail, reject);
   }
 
   /** Of the connections from an address, or of all, the one that matters least and waits for nothing. */
@@ -304,10 +307,16 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     if (this.#connections.has(connection)) this.#close(connection, kind, detail);
   }
 
-  #close(connection: Connection, kind: CloseKind, detail: string): void {
+  #close(
+    connection: Connection,
+    kind: CloseKind,
+    detail: string,
+    reject?: ConnectionTableOptions<Connection>["reject"],
+  ): void {
     this.#closedCounts[kind]++;
     this.delete(connection);
-    connection.close();
+    if (reject === undefined) connection.close();
+    else reject(connection, detail);
     this.#options.onClosed(kind, connection.luid, detail);
   }
 }

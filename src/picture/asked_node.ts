@@ -6,7 +6,7 @@
 import type { ClientResponseOf } from "../../packraft/mod.ts";
 import { ClientError, type ClientPlatform, DraftyClient, type DraftyClientOptions } from "../client/mod.ts";
 import type { NodeReport, Target } from "../explanation/cluster_reports.ts";
-import { type Silence, silenceAt } from "../explanation/silence.ts";
+import { findRejection, type Rejection, type Silence, silenceAt } from "../explanation/silence.ts";
 
 /** All that a node says of itself. */
 export interface NodeAnswer {
@@ -31,6 +31,7 @@ export class AskedNode {
   #answer: NodeAnswer | undefined;
   #answeredMs = -Infinity;
   #silence: Silence = "silent";
+  #rejection: Rejection | undefined;
 
   constructor(target: Target, options: AskingOptions) {
     this.target = target;
@@ -45,7 +46,7 @@ export class AskedNode {
 
   /** Why it says nothing, as far as that is known. */
   get silence(): Silence {
-    return this.#silence;
+    return this.#rejection ?? this.#silence;
   }
 
   /** Asks, unless a question is under way. Resolves when it is answered, or will not be. */
@@ -65,8 +66,10 @@ export class AskedNode {
       const [report, host, sight] = await Promise.all([client.explain(), client.status(), client.sight()]);
       this.#answer = { report, host, sight };
       this.#answeredMs = this.#platform.now();
+      this.#rejection = undefined;
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
+      this.#rejection = findRejection(error);
     }
   }
 

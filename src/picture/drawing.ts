@@ -10,7 +10,7 @@ import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_
 import { explainCluster } from "../explanation/explanation.ts";
 import { freeBytesOf, keyCountOf } from "../explanation/node_status.ts";
 import { reasonText } from "../explanation/phrases.ts";
-import { type Silence, SILENCES } from "../explanation/silence.ts";
+import { isRejection, type Silence, SILENCES } from "../explanation/silence.ts";
 import type { NodeAnswer } from "./asked_node.ts";
 import { pacesOf } from "./paces.ts";
 import type { Deafness, NodeDetails, NodePicture, Picture } from "./picture.ts";
@@ -61,12 +61,15 @@ export function pictureOf(
       node,
       ...addressOf(member, silent),
       member: member?.role ?? null,
+      rejection: isRejection(silent?.silence) ? silent.silence : null,
       silence: answer === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
       report: answer === undefined
         ? null
         : detailsOf(answer, Math.max(0, expected - answer.report.lastLogIndex)),
     };
   });
+  // A leader that rejects the status request is known only through its followers.
+  const leader = view.leader?.node ?? view.rejecting.find((node) => node === view.claim?.leader) ?? 0;
   const [first] = answers.values();
   const deafness = cluster.reports.flatMap((report) => deafnessOf(report, answers.get(report.node)));
   return {
@@ -74,8 +77,8 @@ export function pictureOf(
     wallMs,
     clusterId: first?.host.clusterId ?? "",
     clusterUid: first?.host.clusterUid ?? "",
-    verdict: verdictOn(nodes, view.leader?.node ?? 0, deafness),
-    leader: view.leader?.node ?? 0,
+    verdict: verdictOn(nodes, leader, deafness),
+    leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
     sentences: explainCluster(cluster, advise),
     nodes,

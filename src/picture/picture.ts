@@ -4,6 +4,7 @@
  * @module
  */
 import type { FollowerReport, RoleName, TrafficReport, WriteObstacle } from "../../packraft/mod.ts";
+import type { Rejection } from "../explanation/silence.ts";
 
 export interface Picture {
   /** When it was made, in ms of a clock that never goes back; and the time of day. */
@@ -44,6 +45,8 @@ export interface NodePicture {
   readonly httpPort: number;
   /** Its part in the cluster; null if it is no member. */
   readonly member: "voter" | "learner" | null;
+  /** Set if the node is running, but rejected the status request. */
+  readonly rejection: Rejection | null;
   /** Why it does not answer; empty if it does. All that follows is then null. */
   readonly silence: string;
   readonly report: NodeDetails | null;

@@ -5,6 +5,7 @@
  */
 import type { WriteObstacle } from "../../packraft/mod.ts";
 import { capital, counted, nodeList } from "../explanation/phrases.ts";
+import { REJECTION_LABELS } from "../explanation/silence.ts";
 import { OBSTACLE_WORDS } from "../explanation/write_obstacles.ts";
 import type { Deafness, NodePicture, Verdict } from "./picture.ts";
 
@@ -15,13 +16,16 @@ export function verdictOn(
 ): Verdict {
   const members = nodes.filter(({ member }) => member !== null);
   const ids = (those: readonly NodePicture[]) => nodeList(those.map(({ node }) => node));
-  if (nodes.every(({ report }) => report === null)) return { mood: "down", text: "No node answers" };
+  const rejected = rejectionVerdict(nodes);
+  if (nodes.every(({ report }) => report === null)) {
+    return rejected ?? { mood: "down", text: "No node answers" };
+  }
   if (leader === 0) return { mood: "down", text: "Nobody leads" };
   const atLeader = obstacleOf(members.find(({ node }) => node === leader));
   if (atLeader !== "none") {
     return { mood: "down", text: capital(OBSTACLE_WORDS[atLeader].trouble(`the leader, node ${leader},`)) };
   }
-  const silent = members.filter(({ report }) => report === null);
+  const silent = members.filter(({ report, rejection }) => report === null && rejection === null);
   if (silent.length > 0) {
     return {
       mood: "uneasy",
@@ -33,6 +37,7 @@ export function verdictOn(
     const blocked = members.filter((member) => obstacleOf(member) === obstacle);
     return { mood: "uneasy", text: capital(OBSTACLE_WORDS[obstacle].trouble(ids(blocked))) };
   }
+  if (rejected !== undefined) return rejected;
   const lost = members.filter(({ report }) => report?.leader !== leader);
   if (lost.length > 0) {
     return {
@@ -52,6 +57,17 @@ export function verdictOn(
   const [deaf] = deafness;
   if (deaf !== undefined) return { mood: "uneasy", text: `Node ${deaf.node} does not hear node ${deaf.to}` };
   return { mood: "well", text: "All is well" };
+}
+
+function rejectionVerdict(nodes: readonly NodePicture[]): Verdict | undefined {
+  const cause = nodes.find(({ rejection }) => rejection !== null)?.rejection;
+  if (!cause) return undefined;
+  // A node known only by its address has id 0.
+  const ids = nodes.filter(({ node, rejection }) => node !== 0 && rejection === cause).map(({ node }) =>
+    node
+  );
+  const source = ids.length === 0 ? "" : ` from ${nodeList(ids)}`;
+  return { mood: "uneasy", text: `No status${source}: ${REJECTION_LABELS[cause]}` };
 }
 
 function obstacleOf(node: NodePicture | undefined): WriteObstacle {

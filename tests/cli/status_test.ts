@@ -120,6 +120,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
   assertEquals(first, {
     node: 1,
     reachable: true,
+    rejection: null,
     cluster: "drafty",
     cluster_uid: "0123456789abcdef0123456789abcdef",
     member: "voter",
@@ -143,6 +144,7 @@ statusTest("client status --json has null for what is not known", async ({ confi
   assertEquals(second, {
     node: 2,
     reachable: false,
+    rejection: null,
     cluster: null,
     cluster_uid: null,
     member: "voter",

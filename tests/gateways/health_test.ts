@@ -24,6 +24,7 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
   assertEquals(status, {
     node: 1,
     reachable: true,
+    rejection: null,
     cluster: "sight",
     member: "voter",
     role: "leader",

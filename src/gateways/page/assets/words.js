@@ -44,7 +44,8 @@ export function timeOfDay(wallMs) {
 }
 
 /** What a node is, in the words of a person. @param {import("../../../picture/picture.ts").NodePicture} node */
-export function roleOf({ report, member }) {
+export function roleOf({ report, member, rejection }) {
+  if (rejection) return "running";
   if (report === null) return "silent";
   if (report.role === "preCandidate" || report.role === "candidate") return "candidate";
   if (report.role === "rejoining") return "coming back";
