@@ -67,7 +67,7 @@ Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 
       },
       { name: "days", value: "N", summary: "how long it is valid: by default 365, an authority 3650" },
       { name: "next", summary: "make another authority, which is to replace the old one" },
-      { name: "retire", summary: "trust only the newest authority from now on" },
+      { name: "retire", destructive: true, summary: "trust only the newest authority from now on" },
       { name: "json", summary: "print one JSON value" },
     ],
     details:

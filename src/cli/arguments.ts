@@ -16,6 +16,8 @@ export interface Option {
   readonly name: string;
   /** The name of its value in help texts. A flag has none. */
   readonly value?: string;
+  /** Overrides a safety check, so it is never suggested for a mistyped name. */
+  readonly destructive?: boolean;
   readonly summary: string;
 }
 
@@ -65,7 +67,7 @@ export async function parseArguments(
     const name = written.replace(/^--?/, "");
     if (name === "token") throw new UsageError(TOKEN_REFUSAL);
     const hint = hintOf(name);
-    const near = hint === undefined ? await suggestion(name, names, "--") : `; ${hint}`;
+    const near = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
     throw new UsageError(`unknown option ${written}${near || `; see ${helpPage}`}`);
   }
 

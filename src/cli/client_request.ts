@@ -52,9 +52,16 @@ export async function clientCommandNamed(name: string | undefined): Promise<Clie
   if (name === undefined) throw new UsageError(`a command is missing; give one of ${names.join(", ")}`);
   const command = commandNamed(CLIENT_COMMANDS, name);
   if (command !== undefined) return command;
-  const word = WORDS_OF_OTHERS[name.toLowerCase()];
-  if (word !== undefined) throw new UsageError(`unknown client command ${name}; that is ${word}`);
-  const near = await suggestion(name.toLowerCase(), names);
+  const lower = name.toLowerCase();
+  if (lower === "remove" || lower === "rm") {
+    throw new UsageError(
+      `client command ${name} is ambiguous: delete is for keys, deregister is for members; see drafty help client`,
+    );
+  }
+  if (Object.hasOwn(WORDS_OF_OTHERS, lower)) {
+    throw new UsageError(`unknown client command ${name}; that is ${WORDS_OF_OTHERS[lower]}`);
+  }
+  const near = await suggestion(lower, CLIENT_COMMANDS);
   throw new UsageError(`unknown client command ${name}${near || `; give one of ${names.join(", ")}`}`);
 }
 
@@ -67,7 +74,8 @@ function requireCount(command: ClientCommand, words: readonly string[]): void {
   const last = words.at(-1) ?? "";
   const hints = [
     ...(name === "put" && words.length > most ? ["quote a value with spaces, or use set"] : []),
-    ...(words.length === most + 1 && isNodeNumber(last)
+    // "delete member 3" must not lead to a command that deletes the key "member".
+    ...(!command.destructive && words.length === most + 1 && isNodeNumber(last)
       ? [`a node comes before the command: drafty client ${[last, name, ...parameters].join(" ")}`]
       : []),
   ];

@@ -15,6 +15,8 @@ export interface CommandText {
   readonly name: string;
   /** Other names for the command. */
   readonly aliases?: readonly string[];
+  /** Can lose data or a member, so it is never suggested for a mistyped name. */
+  readonly destructive?: boolean;
   readonly summary: string;
   /** The arguments of the command. `[X]` is optional, and `X...` takes all words that follow. */
   readonly parameters?: readonly string[];

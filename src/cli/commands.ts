@@ -12,7 +12,7 @@ import { TOKEN_FILE_OPTION } from "./credentials.ts";
 import { SIM_COMMAND } from "./sim_description.ts";
 import { StopSignals } from "./stop_signals.ts";
 
-const YES_OPTION: Option = { name: "yes", summary: "do not ask: for scripts" };
+const YES_OPTION: Option = { name: "yes", destructive: true, summary: "do not ask: for scripts" };
 
 /** The command `drafty --node N`. It has options instead of a name. */
 export const NODE_COMMAND: Command = {
@@ -47,15 +47,18 @@ export const NODE_COMMAND: Command = {
     },
     {
       name: "new-cluster",
+      destructive: true,
       summary: "this cluster has no past: do not wait until all its nodes have said so",
     },
     {
       name: "rejoin",
+      destructive: true,
       summary:
         "the disk was set back, and cannot know it: ask the others; give it until the node has rejoined",
     },
     {
       name: "insecure",
+      destructive: true,
       summary:
         "listen beyond this machine without TLS and tokens: whoever reaches the ports can do everything",
     },
@@ -242,6 +245,7 @@ others, 5 damaged, or a segment is missing.`,
   },
   {
     name: "adopt",
+    destructive: true,
     summary: "trust a copied data directory without asking the other nodes",
     parameters: ["DIR"],
     options: [YES_OPTION],
@@ -257,6 +261,7 @@ Exit codes: 0 adopted, or there was no need, 1 the answer was no, 2 usage, 4 not
   },
   {
     name: "recover",
+    destructive: true,
     summary: "make a new cluster out of one data directory, when most of the others are gone",
     parameters: ["DIR"],
     options: [YES_OPTION],

@@ -237,19 +237,27 @@ export function sentenceOf({ exitCode, message: whole, code, outcome }: ErrorEnd
   });
 }
 
+type Candidate = string | { readonly name: string; readonly destructive?: boolean };
+
 /** "; did you mean status?", or nothing if no known name is similar. */
-export async function suggestion(name: string, known: readonly string[], prefix = ""): Promise<string> {
+export async function suggestion(name: string, known: readonly Candidate[], prefix = ""): Promise<string> {
   const near = await nearest(name, known);
   return near === undefined ? "" : `; did you mean ${prefix}${near}?`;
 }
 
-/** The known name that a wrong one most likely stands for. */
-export async function nearest(name: string, known: readonly string[]): Promise<string | undefined> {
+/**
+ * The closest known name, unless a destructive one is at least as close. The runner-up is no substitute: it is often the
+ * opposite command, such as `export` for `import`.
+ */
+export async function nearest(name: string, known: readonly Candidate[]): Promise<string | undefined> {
   // Loaded here because only mistakes need it: a correct command line starts faster.
   const { closest, distance } = await import("fastest-levenshtein");
   if (known.length === 0) return undefined;
-  const near = closest(name, known);
+  const candidates = known.map((one) => typeof one === "string" ? { name: one } : one);
+  const near = closest(name, candidates.map((one) => one.name));
+  const edits = distance(name, near);
+  if (candidates.some((one) => one.destructive && distance(name, one.name) === edits)) return undefined;
   // A word that shares no letter is another word: "me" does not stand for "set".
   const farthest = Math.min(Math.max(2, Math.floor(name.length / 2)), name.length - 1);
-  return distance(name, near) <= farthest ? near : undefined;
+  return edits <= farthest ? near : undefined;
 }

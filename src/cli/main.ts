@@ -100,6 +100,9 @@ async function topCommandNamed(name: string): Promise<Command> {
   const command = commandNamed(COMMANDS, name);
   if (command !== undefined) return command;
   if (name === "node") throw new UsageError("node is an option: drafty --node N");
+  if (["server", "serve", "start", "run", "agent"].includes(name.toLowerCase())) {
+    throw new UsageError(`unknown command ${name}; to run a node: drafty --node N`);
+  }
   const request = commandNamed(CLIENT_COMMANDS, name);
   if (request !== undefined) {
     throw new UsageError(`${name} is a command of the client: drafty client ${request.name}`);
@@ -110,7 +113,7 @@ async function topCommandNamed(name: string): Promise<Command> {
     );
   }
   const topNames = [...COMMANDS.map((command) => command.name), "help"];
-  const near = await nearest(name, [...topNames, ...CLIENT_COMMANDS.map((command) => command.name)]);
+  const near = await nearest(name, [...COMMANDS, "help", ...CLIENT_COMMANDS]);
   if (near === undefined) throw new UsageError(`unknown command ${name}; see drafty help`);
   throw new UsageError(
     `unknown command ${name}; did you mean ${topNames.includes(near) ? "" : "client "}${near}?`,

@@ -142,7 +142,8 @@ ${TUPLES}`,
   },
   {
     name: "delete",
-    aliases: ["del", "rm", "remove"],
+    destructive: true,
+    aliases: ["del"],
     summary: "remove a key",
     parameters: ["[K]"],
     options: [
@@ -311,6 +312,7 @@ moment, and so is each database. The file has its name only when it is whole.`,
   },
   {
     name: "import",
+    destructive: true,
     summary: "set all pairs that such a file has",
     parameters: ["[FILE]"],
     isLong: true,

@@ -114,7 +114,7 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
     "drafty: a\\b has a backslash that begins no escape; give \\xNN, \\n, \\t, \\r or \\\\\n",
   ],
   [["del", "k"], 0, "deleted\n"],
-  [["rm", "none"], 1, "", "no such key: none\n"],
+  [["delete", "none"], 1, "", "no such key: none\n"],
   [["ping"], 0, "pong from node 2, leader; node 2 leads\n"],
   [["ping", "--json"], 0, '{"node":2,"role":"leader","leader":2}\n'],
   [["put", "", "v"], 2, "", "drafty: key has 0 B; give 1 to 2070\n"],

@@ -1,0 +1,32 @@
+/** A typo never runs or suggests a destructive command. The REPL parses its lines with `requestOf` too. */
+import { assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { requestOf } from "../../src/cli/client_request.ts";
+import { UsageError } from "../../src/cli/errors.ts";
+import { run } from "./capture.ts";
+
+const parse = (...positionals: string[]) => requestOf({ positionals, flags: new Set(), values: new Map() });
+
+Deno.test("words that could mean a key or a member are rejected", async () => {
+  for (const word of ["remove", "REMOVE", "rm"]) await assertRejects(() => parse(word, "3"), UsageError);
+  const { message } = await assertRejects(() => parse("delete", "member", "3"), UsageError);
+  assertNotMatch(message, /client 3 delete/);
+});
+
+Deno.test("no typo of a destructive command or option leads to a suggestion of one", async () => {
+  const names = ["recover", "adopt", "delete", "deregister", "move", "import", "--new-cluster", "--insecure"];
+  const forbidden = new RegExp(`did you mean (client )?(${names.join("|")}|export)`);
+  for (const name of names) {
+    for (let i = name.search(/\w/); i < name.length; i++) {
+      const typo = [...name].with(i, "x").join("");
+      for (const args of [[typo], ["client", typo], ["help", "client", typo]]) {
+        const { exitCode, err } = await run(...args);
+        assertEquals(exitCode, 2, args.join(" "));
+        assertNotMatch(err, forbidden);
+      }
+    }
+  }
+});
+
+Deno.test("drafty server points to --node", async () => {
+  assertStringIncludes((await run("server")).err, "--node");
+});
