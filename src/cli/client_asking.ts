@@ -65,7 +65,8 @@ export function askingOf(
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
   const credentials = { ...credentialsOf(given), platform: more.platform ?? platform };
   const client = new DraftyClient({
-    ...more,
+    isOneShot: more.isOneShot,
+    onRedirect: more.onRedirect,
     ...credentials,
     servers: [...named, ...others],
     timeoutMs,

@@ -4,8 +4,8 @@
  * @module
  */
 import { onAbort } from "./abort_listeners.ts";
-import { RequestError } from "./errors.ts";
-import { type CallOptions, checkedTimeout, kindOf } from "./options.ts";
+import { type CallOptions, checkedTimeout } from "./options.ts";
+import { isSignal } from "./validation.ts";
 
 export interface CallLimits {
   /** The time at which the call must be over. */
@@ -18,9 +18,6 @@ export interface CallLimits {
 /** The limits of a call that begins at `nowMs`. If the signal is aborted already, this throws its reason. */
 export function limitsOf(nowMs: number, timeoutMs: number, options: CallOptions): CallLimits {
   const { signal } = options;
-  if (signal !== undefined && !isSignal(signal)) {
-    throw new RequestError(`signal is ${kindOf(signal)}; give an AbortSignal`);
-  }
   signal?.throwIfAborted();
   const ms = options.timeoutMs === undefined ? timeoutMs : checkedTimeout("timeoutMs", options.timeoutMs);
   return { deadlineMs: nowMs + ms, timeoutMs: ms, signal };
@@ -46,9 +43,4 @@ export function unlessAborted<Result>(
       reject(error);
     });
   });
-}
-
-/** Checked by its shape: the signal of a test runner's sandbox is no instance of this realm's class. */
-function isSignal(signal: AbortSignal): boolean {
-  return typeof signal?.addEventListener === "function" && typeof signal.aborted === "boolean";
 }

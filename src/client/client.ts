@@ -30,6 +30,7 @@ import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } f
 import { interruptible } from "./interruptible.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
 import {
+  CALL_OPTIONS,
   type CallOptions,
   checkedOptions,
   checkWhole,
@@ -38,10 +39,17 @@ import {
 } from "./options.ts";
 import { type Page, PageQueue } from "./page_queue.ts";
 import type { Answers, Happened, StalePairs, StaleRead } from "./read_results.ts";
+import { type OptionSchema, validateOptions } from "./validation.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
+
+const PAGES_OPTIONS: OptionSchema = { ...CALL_OPTIONS, isStale: "boolean" };
+const MACHINE_OPTIONS: OptionSchema<MachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
+const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, isUrgent: "boolean" };
+const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, isStale: "boolean" };
+const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverNumber: "any" };
 
 /**
  * A client of a cluster. Any number of requests may be under way at once; they share one connection to the leader.
@@ -83,6 +91,7 @@ export class DraftyClient {
     options?: CallOptions,
   ): Promise<{ index: number }> {
     const call = new Promise<{ index: number }>((resolve, reject) => {
+      validateOptions("put()", options, CALL_OPTIONS);
       const write = new Write(this.#writer, PUT, this.#caller.limits(options), resolve, reject);
       write.send(checkedKey(key), checkedValue(value));
     });
@@ -92,6 +101,7 @@ export class DraftyClient {
   /** Removes a key. Resolves when that is committed: to whether the key existed, and the index of the entry. */
   delete(key: Uint8Array | string, options?: CallOptions): Promise<{ found: boolean; index: number }> {
     const call = new Promise<{ found: boolean; index: number }>((resolve, reject) => {
+      validateOptions("delete()", options, CALL_OPTIONS);
       const write = new Write(this.#writer, DELETE, this.#caller.limits(options), resolve, reject);
       write.send(checkedKey(key));
     });
@@ -114,12 +124,14 @@ export class DraftyClient {
 
   /** All pairs as they were at one moment, in the order of their keys' bytes. */
   async data(options?: CallOptions): Promise<Pair[]> {
+    validateOptions("data()", options, CALL_OPTIONS);
     const responses = await this.#read({ type: "DataRequest", mode: this.#readFrom }, options);
     return responses.flatMap((response) => [...expected(response, "DataResponse").pairs]);
   }
 
   /** All pairs as the first node that answers has them, and how old that state may be. */
   async dataStale(options?: CallOptions): Promise<StalePairs> {
+    validateOptions("dataStale()", options, CALL_OPTIONS);
     const responses = await this.#read({ type: "DataRequest", mode: "stale" }, options);
     const pages = responses.map((response) => expected(response, "DataResponse"));
     const [first] = pages;
@@ -136,6 +148,7 @@ export class DraftyClient {
    * start.
    */
   async *pages(options?: CallOptions & { readonly isStale?: boolean }): AsyncGenerator<StalePairs, void> {
+    validateOptions("pages()", options, PAGES_OPTIONS);
     const mode = options?.isStale === true ? "stale" : this.#readFrom;
     for await (const page of this.#stream({ type: "DataRequest", mode }, options)) {
       const { pairs, appliedIndex, isAgeKnown, ageMs } = expected(page, "DataResponse");
@@ -156,6 +169,7 @@ export class DraftyClient {
     options?: MachineCallOptions & { readonly isUrgent?: boolean },
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
+      validateOptions("submit()", options, SUBMIT_OPTIONS);
       const write = new Write(
         this.#writer,
         submitTo(checkedMachine(options?.machine), options?.isUrgent),
@@ -170,6 +184,7 @@ export class DraftyClient {
 
   /** Asks that state machine a question. Linearizable: the answers reflect every command that was answered before. */
   async query(question: Uint8Array | string, options?: MachineCallOptions): Promise<readonly Uint8Array[]> {
+    validateOptions("query()", options, MACHINE_OPTIONS);
     const { answers } = await this.queryOnce(question, options);
     return answers;
   }
@@ -179,6 +194,7 @@ export class DraftyClient {
     question: Uint8Array | string,
     options?: MachineCallOptions & { readonly isStale?: boolean },
   ): Promise<Answers> {
+    validateOptions("queryOnce()", options, QUERY_OPTIONS);
     const mode = options?.isStale === true ? "stale" : this.#readFrom;
     const responses = await this.#read(queryOf(question, mode, options), options);
     const pages = responses.map((response) => expected(response, "QueryResponse"));
@@ -199,6 +215,7 @@ export class DraftyClient {
     question: Uint8Array | string,
     options?: MachineCallOptions & { readonly isStale?: boolean },
   ): AsyncGenerator<Answers, void> {
+    validateOptions("answers()", options, QUERY_OPTIONS);
     const request = queryOf(question, options?.isStale === true ? "stale" : this.#readFrom, options);
     for await (const page of this.#stream(request, options)) {
       const { answers, appliedIndex, isAgeKnown, ageMs } = expected(page, "QueryResponse");
@@ -225,6 +242,7 @@ export class DraftyClient {
     question: Uint8Array | string,
     options?: MachineCallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Happened, void> {
+    validateOptions("subscribe()", options, SUBSCRIBE_OPTIONS);
     const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
     const request = {
       type: "SubscribeRequest",
@@ -247,6 +265,7 @@ export class DraftyClient {
 
   /** The members of the cluster. Linearizable. */
   async members(options?: CallOptions): Promise<ClusterMembers> {
+    validateOptions("members()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "MembersRequest" }, options);
     return expected(response, "MembersResponse");
   }
@@ -256,6 +275,7 @@ export class DraftyClient {
    * up, it becomes a voter by itself. Resolves to the members when the learner is committed.
    */
   async register(id: number, address: MemberAddress, options?: CallOptions): Promise<ClusterMembers> {
+    validateOptions("register()", options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#change(
       { change: "register", id, ...address },
@@ -265,13 +285,19 @@ export class DraftyClient {
   }
 
   /** Removes a member. The cluster tells that node, and the node stops. */
-  deregister(id: number, options?: CallOptions): Promise<ClusterMembers> {
+  async deregister(id: number, options?: CallOptions): Promise<ClusterMembers> {
+    validateOptions("deregister()", options, CALL_OPTIONS);
     const nowhere = { host: "", peerPort: 0, clientPort: 0 };
-    return this.#change({ change: "deregister", id, ...nowhere }, options, (member) => member === undefined);
+    return await this.#change(
+      { change: "deregister", id, ...nowhere },
+      options,
+      (member) => member === undefined,
+    );
   }
 
   /** Tells the cluster the new address of a member. */
   async move(id: number, address: MemberAddress, options?: CallOptions): Promise<ClusterMembers> {
+    validateOptions("move()", options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#change({ change: "move", id, ...address }, options, (member) => isAt(member, address));
   }
@@ -281,6 +307,7 @@ export class DraftyClient {
    * now.
    */
   async transfer(to = 0, options?: CallOptions): Promise<{ leader: number }> {
+    validateOptions("transfer()", options, CALL_OPTIONS);
     checkWhole("to", to, 0);
     const [response] = await this.#read({ type: "TransferRequest", to }, options);
     return { leader: expected(response, "TransferResponse").leader };
@@ -288,24 +315,28 @@ export class DraftyClient {
 
   /** Asks the first node that answers what it knows, and why it acts as it does. */
   async explain(options?: CallOptions): Promise<ExplainResponse> {
+    validateOptions("explain()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "ExplainRequest" }, options);
     return expected(response, "ExplainResponse");
   }
 
   /** Asks the first node that answers what it has seen lately: messages, and what happened. */
   async sight(options?: CallOptions): Promise<SightResponse> {
+    validateOptions("sight()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "SightRequest" }, options);
     return expected(response, "SightResponse");
   }
 
   /** Asks the first node that answers who it is. */
   async ping(options?: CallOptions): Promise<PingResponse> {
+    validateOptions("ping()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "PingRequest" }, options);
     return expected(response, "PingResponse");
   }
 
   /** Asks the first node that answers for its status. */
   async status(options?: CallOptions): Promise<StatusResponse> {
+    validateOptions("status()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "StatusRequest" }, options);
     return expected(response, "StatusResponse");
   }
@@ -315,6 +346,7 @@ export class DraftyClient {
    * snapshot is durable: to the index of its last entry, and its size.
    */
   async snapshot(options?: CallOptions): Promise<SnapshotResponse> {
+    validateOptions("snapshot()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "SnapshotRequest" }, options);
     return expected(response, "SnapshotResponse");
   }
@@ -324,6 +356,7 @@ export class DraftyClient {
    * on lasts as long as the connection, so a client with `isOneShot` cannot use it.
    */
   async console(line: string, options?: CallOptions): Promise<ConsoleResponse> {
+    validateOptions("console()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "ConsoleRequest", line: checkedLine(line) }, options);
     return expected(response, "ConsoleResponse");
   }
@@ -347,6 +380,7 @@ export class DraftyClient {
     resultOf: (read: StaleRead) => Result,
   ): Promise<Result> {
     const call = new Promise<Result>((resolve, reject) => {
+      validateOptions(mode === "stale" ? "getStale()" : "get()", options, CALL_OPTIONS);
       const request = { type: "GetRequest", key: checkedKey(key), mode } as const;
       const answered = (responses: readonly ClientResponse[]) => {
         const { found, value, appliedIndex, isAgeKnown, ageMs } = expected(responses[0], "GetResponse");

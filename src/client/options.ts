@@ -15,6 +15,7 @@ import { RequestError } from "./errors.ts";
 import type { ClientPlatform, ServerAddress, TlsOptions } from "./platform.ts";
 import { runtimePlatform } from "./runtimes.ts";
 import { checkedTls, tlsPlatform } from "./tls.ts";
+import { type OptionSchema, validateOptions } from "./validation.ts";
 
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
@@ -53,7 +54,7 @@ export interface DraftyClientOptions {
   /** Who serves reads. By default the leader; with "any", any node does after it has asked the leader. */
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when a node names another node as the leader. */
-  readonly onRedirect?: (leader: number, address: ServerAddress) => void;
+  readonly onRedirect?: ((leader: number, address: ServerAddress) => void) | undefined;
   /** Time, chance and connections; by default those of the runtime: Deno, Node or Bun. */
   readonly platform?: ClientPlatform | undefined;
 }
@@ -78,6 +79,27 @@ export interface MachineCallOptions extends CallOptions {
   readonly machine?: string | undefined;
 }
 
+export const CLIENT_OPTIONS: OptionSchema<DraftyClientOptions> = {
+  servers: "any",
+  cluster: "any",
+  token: "any",
+  timeoutMs: "any",
+  attemptTimeoutMs: "any",
+  clientId: "any",
+  isOneShot: "boolean",
+  tls: "any",
+  readFrom: "any",
+  onRedirect: "function",
+  platform: "any",
+};
+
+export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
+
+/** Drops a call's own options, so that the rest can be passed to the layer below. */
+export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOptions {
+  return { timeoutMs, signal };
+}
+
 /** The checked options, with the defaults filled in. */
 export type CheckedOptions = ReturnType<typeof checkedOptions>;
 
@@ -85,6 +107,8 @@ export function checkedOptions(options: DraftyClientOptions) {
   if (typeof options !== "object" || options === null) {
     throw new RequestError(`options is ${kindOf(options)}; give at least { servers: [{ host, port }] }`);
   }
+  validateOptions("DraftyClient()", options, CLIENT_OPTIONS);
+  validateOptions("cluster", options.cluster, { id: "any", uid: "any" });
   const { servers, clientId, readFrom = "leader" } = options;
   if (!Array.isArray(servers)) {
     throw new RequestError(`servers is ${kindOf(servers)}; give a list of { host, port }`);

@@ -8,6 +8,7 @@ import { RequestError } from "./errors.ts";
 import type { ClientPlatform, ServerCheck, TlsOptions } from "./platform.ts";
 import { HandshakeError } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
+import { validateOptions } from "./validation.ts";
 
 /** Checks that all servers are nodes of one cluster: else a redirect could lead a token to another one. */
 class ClusterCheck implements ServerCheck {
@@ -61,6 +62,7 @@ export function tlsPlatform(
 
 export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
+  validateOptions("tls", tls, { ca: "any", cert: "any", key: "any", isOptional: "boolean" });
   for (const [name, text] of Object.entries({ ca: tls.ca, cert: tls.cert, key: tls.key })) {
     if (text === undefined && name !== "ca") continue;
     if (typeof text === "string" && text.includes("-----BEGIN ")) continue;

@@ -16,7 +16,7 @@ export interface NodeAnswer {
 }
 
 /** How nodes are asked: as whom, and by which means. */
-export type AskingOptions = Omit<DraftyClientOptions, "servers" | "platform"> & {
+export type AskingOptions = Pick<DraftyClientOptions, "token"> & {
   readonly platform: ClientPlatform;
 };
 
@@ -33,10 +33,10 @@ export class AskedNode {
   #silence: Silence = "silent";
   #rejection: Rejection | undefined;
 
-  constructor(target: Target, options: AskingOptions) {
+  constructor(target: Target, { platform, token }: AskingOptions) {
     this.target = target;
-    this.#platform = options.platform;
-    this.#client = new DraftyClient({ ...options, servers: [target.address], timeoutMs: LIMIT_MS });
+    this.#platform = platform;
+    this.#client = new DraftyClient({ platform, token, servers: [target.address], timeoutMs: LIMIT_MS });
   }
 
   /** What it said last; undefined if that is too long ago. */

@@ -652,7 +652,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
     [() => client.get("k", { timeoutMs: 0 }), "timeoutMs is 0; give milliseconds, more than 0 and at most"],
     [() => client.get("k", { timeoutMs: Infinity }), "timeoutMs is Infinity"],
     [() => client.data({ timeoutMs: NaN }), "timeoutMs is NaN"],
-    [() => client.get("k", { signal: wrong("stop") }), "signal is a string; give an AbortSignal"],
+    [() => client.get("k", { signal: wrong("stop") }), '"signal" must be of type AbortSignal'],
     [() => client.register(1.5, address), "id is 1.5; give a whole number from 1 to"],
     [() => client.register(4, { ...address, host: "" }), 'host is ""; give a name or an IP address'],
     [

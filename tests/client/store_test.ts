@@ -196,7 +196,7 @@ storeTest(
   async (client) => {
     await client.put("a", "1");
     for (const range of ["b", "", ["b"], [], null, 7, { start: "b", end: "c" }, { prefix: "b", end: "c" }]) {
-      await assertRejects(() => client.deleteRange(range as Selector), RequestError, "a range ", `${range}`);
+      await assertRejects(() => client.deleteRange(range as Selector), RequestError, "range", `${range}`);
     }
     const forgotten = { prefix: undefined };
     await assertRejects(() => client.deleteRange(forgotten), RequestError, "prefix is undefined");
@@ -205,7 +205,7 @@ storeTest(
       await assertRejects(
         () => client.put("a", "2", options as { ttlMs?: number }),
         RequestError,
-        "a put has no ",
+        'did you mean "ttlMs"?',
       );
     }
     assertEquals(await client.count(), 1);

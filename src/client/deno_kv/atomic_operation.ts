@@ -15,6 +15,7 @@ import { versionToCheck } from "../store/atomic_operation.ts";
 import type { WriteResult } from "../store/mod.ts";
 import { encodedOf, keyBytesOf } from "./entries.ts";
 import { checkCounts, checkWrite } from "./limits.ts";
+import { validateKvOptions } from "./options.ts";
 import type {
   AtomicCheck,
   KvCommitError,
@@ -65,7 +66,9 @@ export class AtomicOperation {
   mutate(...mutations: KvMutation[]): this {
     for (const mutation of mutations) {
       const { type, key } = mutation;
-      const given = mutation as { readonly value?: unknown; readonly expireIn?: unknown };
+      // A mutation is often built by spreading an entry, which has a versionstamp.
+      validateKvOptions("mutate()", mutation, ["type", "key", "value", "expireIn", "versionstamp"]);
+      const given = mutation as { readonly value?: unknown; readonly expireIn?: number | null };
       // Deno ignores it for a sum. The store would not, and the counter would vanish.
       const expireIn = type === "set" ? given.expireIn : undefined;
       switch (type) {
@@ -80,7 +83,7 @@ export class AtomicOperation {
           if (!Object.hasOwn(mutation, "value")) {
             throw new TypeError(`Invalid mutation '${type}' without value`);
           }
-          this.#plan(type, key, given.value, typeof expireIn === "number" ? expireIn : undefined);
+          this.#plan(type, key, given.value, expireIn ?? undefined);
           break;
         default:
           throw new TypeError("Invalid mutation type");
@@ -106,11 +109,13 @@ export class AtomicOperation {
 
   /** Sets a key. `expireIn` is in ms. */
   set(key: KvKey, value: unknown, options?: { expireIn?: number }): this {
+    validateKvOptions("set()", options, ["expireIn"]);
     return this.#plan("set", key, value, options?.expireIn);
   }
 
   /** Removes a key if it exists. */
-  delete(key: KvKey): this {
+  delete(key: KvKey, options?: never): this {
+    validateKvOptions("delete()", options, []);
     this.#mutations.push({
       kind: "delete",
       key,

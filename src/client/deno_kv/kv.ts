@@ -9,6 +9,7 @@ import { AtomicOperation, COMMIT_VERSIONSTAMP, NO_QUEUES } from "./atomic_operat
 import { entryMaybeOf, keyBytesOf, rangeOf } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
 import { KvListIterator } from "./list_iterator.ts";
+import { validateKvOptions } from "./options.ts";
 import type {
   KvCommitResult,
   KvConsistencyLevel,
@@ -37,6 +38,7 @@ export class Kv implements Disposable {
     key: KvKey,
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<KvEntryMaybe<T>> {
+    validateKvOptions("get()", options, ["consistency"]);
     const { ranges } = await this.#read([rangeOf(key)], options?.consistency);
     return entryMaybeOf(key, ranges[0]?.pairs[0]);
   }
@@ -46,6 +48,7 @@ export class Kv implements Disposable {
     keys: readonly [...{ [K in keyof T]: KvKey }],
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
+    validateKvOptions("getMany()", options, ["consistency"]);
     const { ranges } = await this.#read(keys.map(rangeOf), options?.consistency);
     const entries = keys.map((key, i) => entryMaybeOf(key, ranges[i]?.pairs[0]));
     return entries as { [K in keyof T]: KvEntryMaybe<T[K]> };
@@ -57,12 +60,13 @@ export class Kv implements Disposable {
   }
 
   /** Removes a key if it exists. */
-  async delete(key: KvKey): Promise<void> {
-    await this.#commit(this.atomic().delete(key));
+  async delete(key: KvKey, options?: never): Promise<void> {
+    await this.#commit(this.atomic().delete(key, options));
   }
 
   /** The entries of a range, in the order of their keys. */
   list<T = unknown>(selector: KvListSelector, options: KvListOptions = {}): KvListIterator<T> {
+    validateKvOptions("list()", options, ["limit", "cursor", "reverse", "consistency", "batchSize"]);
     return new KvListIterator<T>(
       async (bounds, limit, reverse) => {
         const range = { ...bounds, limit, reverse, select: "pairs" } as const;
@@ -92,6 +96,7 @@ export class Kv implements Disposable {
     keys: readonly [...{ [K in keyof T]: KvKey }],
     options?: { raw?: boolean; onStatus?: (status: WatchStatus) => void },
   ): ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
+    validateKvOptions("watch()", options, ["raw"]);
     this.#checkOpen();
     checkWatchedKeys(keys.length);
     // Before the copy, which would make a key of the letters of a text.

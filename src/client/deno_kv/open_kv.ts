@@ -4,8 +4,8 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import type { DraftyClientOptions } from "../options.ts";
-import { callsTo } from "../store/connect.ts";
+import { CLIENT_OPTIONS, type DraftyClientOptions } from "../options.ts";
+import { callsTo, mergeOptions } from "../store/connect.ts";
 import { checkedDatabase } from "../store/keys.ts";
 import { Kv } from "./kv.ts";
 
@@ -18,9 +18,8 @@ export async function openKv(
   to: string | readonly string[] | (DraftyClientOptions & { readonly database?: string }),
   more: Omit<DraftyClientOptions, "servers"> & { readonly database?: string } = {},
 ): Promise<Kv> {
-  const { database = DEFAULT_DATABASE } = typeof to === "object" && "servers" in to
-    ? { ...more, ...to }
-    : more;
+  const schema = { ...CLIENT_OPTIONS, database: "string" } as const;
+  const { database = DEFAULT_DATABASE, ...options } = mergeOptions("openKv()", to, more, schema);
   const space = checkedDatabase(database);
-  return new Kv(await callsTo(to, more), space);
+  return new Kv(await callsTo(options), space);
 }

@@ -14,18 +14,11 @@ import {
 } from "../../../packraft/mod.ts";
 import { encodeU64 } from "../../encodings/mod.ts";
 import { RequestError } from "../errors.ts";
-import type { CallOptions } from "../options.ts";
+import { CALL_OPTIONS, type CallOptions } from "../options.ts";
+import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import type { StoreCalls } from "./calls.ts";
-import {
-  boundsToDelete,
-  encodedValue,
-  type Key,
-  keyBytes,
-  requireKnown,
-  type Selector,
-  type Value,
-} from "./keys.ts";
-import type { Lease } from "./lease.ts";
+import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
+import { Lease } from "./lease.ts";
 import { refusedBy } from "./refusals.ts";
 
 /** How long a pair exists. By default for ever. */
@@ -40,8 +33,8 @@ export interface Lifetime {
   readonly lease?: Lease | undefined;
 }
 
-/** The names of the options in a {@linkcode Lifetime}. */
-export const LIFETIME = ["ttlMs", "expiresAt", "lease"] as const satisfies readonly (keyof Lifetime)[];
+export const LIFETIME_OPTIONS: OptionSchema<Lifetime> = { ttlMs: "any", expiresAt: "any", lease: "any" };
+const LIFETIME = Object.keys(LIFETIME_OPTIONS) as (keyof Lifetime)[];
 
 /** The result of an atomic operation. */
 export type Committed =
@@ -107,29 +100,31 @@ export class AtomicOperation {
   }
 
   /** Removes a key if it exists. */
-  delete(key: Key): this {
+  delete(key: Key, options?: never): this {
+    validateOptions("delete()", options, {});
     return this.#add({ kind: "delete", key: keyBytes(this.#space, key) });
   }
 
   /** Removes all keys of a range. */
-  deleteRange(selector: Selector): this {
+  deleteRange(selector: Selector, options?: never): this {
+    validateOptions("deleteRange()", options, {});
     const { from, before } = boundsToDelete(this.#space, selector);
     return this.#add({ kind: "deleteRange", key: from, before });
   }
 
   /** Adds `amount` to a number of 64 bits. A key that does not exist gets `amount`. */
-  sum(key: Key, amount: bigint): this {
-    return this.#number("sum", key, amount);
+  sum(key: Key, amount: bigint, options?: never): this {
+    return this.#number("sum", key, amount, options);
   }
 
   /** Sets the key to the smaller of its number and this one. */
-  min(key: Key, number: bigint): this {
-    return this.#number("min", key, number);
+  min(key: Key, number: bigint, options?: never): this {
+    return this.#number("min", key, number, options);
   }
 
   /** Sets the key to the greater of its number and this one. */
-  max(key: Key, number: bigint): this {
-    return this.#number("max", key, number);
+  max(key: Key, number: bigint, options?: never): this {
+    return this.#number("max", key, number, options);
   }
 
   /**
@@ -137,6 +132,7 @@ export class AtomicOperation {
    * a `RefusedError`, and nothing is written.
    */
   async commit(options?: CallOptions): Promise<Committed> {
+    validateOptions("commit()", options, CALL_OPTIONS);
     const { version, result } = await this.#calls.write(
       { space: this.#space, checks: this.#checks, mutations: this.#mutations },
       options,
@@ -151,8 +147,14 @@ export class AtomicOperation {
   }
 
   #set(kind: "set" | "setVersionstamped", key: Key, value: Value, lifetime: Lifetime): this {
-    requireKnown("a set", lifetime, LIFETIME);
+    validateOptions(`${kind}()`, lifetime, LIFETIME_OPTIONS);
     const { ttlMs = 0, expiresAt, lease } = lifetime;
+    if (lease !== undefined && !(lease instanceof Lease)) {
+      throw new RequestError(
+        `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
+        "invalidOption",
+      );
+    }
     if (!Number.isSafeInteger(ttlMs) || ttlMs < 0 || (lifetime.ttlMs !== undefined && ttlMs === 0)) {
       throw new RequestError(`ttlMs is ${ttlMs}; give whole milliseconds, at least 1`);
     }
@@ -173,7 +175,8 @@ export class AtomicOperation {
     });
   }
 
-  #number(kind: "sum" | "min" | "max", key: Key, number: bigint): this {
+  #number(kind: "sum" | "min" | "max", key: Key, number: bigint, options?: never): this {
+    validateOptions(`${kind}()`, options, {});
     if (typeof number !== "bigint" || number < 0n || number >= 2n ** 64n) {
       throw new RequestError(`${kind} is told ${String(number)}; give a BigInt from 0n to 2n ** 64n - 1n`);
     }

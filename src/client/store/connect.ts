@@ -5,9 +5,10 @@
  */
 import { DraftyClient } from "../client.ts";
 import { RequestError } from "../errors.ts";
-import type { DraftyClientOptions } from "../options.ts";
+import { CLIENT_OPTIONS, type DraftyClientOptions } from "../options.ts";
 import type { ServerAddress } from "../platform.ts";
 import { runtimePlatform } from "../runtimes.ts";
+import { type OptionSchema, validateOptions } from "../validation.ts";
 import { StoreCalls } from "./calls.ts";
 import { DraftyStore } from "./store.ts";
 
@@ -22,17 +23,24 @@ export async function connect(
   to: string | readonly string[] | DraftyClientOptions,
   more: Omit<DraftyClientOptions, "servers"> = {},
 ): Promise<DraftyStore> {
-  return new DraftyStore(await callsTo(to, more));
+  return new DraftyStore(await callsTo(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
 }
 
-/** The same, for code that builds on the calls of the store. */
-export async function callsTo(
+/** Validates and merges the two arguments of `connect()` or `openKv()`. */
+export function mergeOptions<More extends Omit<DraftyClientOptions, "servers">>(
+  call: string,
   to: string | readonly string[] | DraftyClientOptions,
-  more: Omit<DraftyClientOptions, "servers"> = {},
-): Promise<StoreCalls> {
-  const options = typeof to === "string" || isList(to)
-    ? { ...more, servers: addressesIn(to) }
-    : { ...more, ...to };
+  more: More,
+  schema: OptionSchema,
+): More & DraftyClientOptions {
+  validateOptions(call, more, schema);
+  if (typeof to === "string" || isList(to)) return { ...more, servers: addressesIn(to) };
+  validateOptions(call, to, schema);
+  return { ...more, ...to };
+}
+
+/** Like `connect()`, for code that builds on the store's calls. */
+export async function callsTo(options: DraftyClientOptions): Promise<StoreCalls> {
   const platform = options.platform ?? runtimePlatform();
   const client = new DraftyClient({ ...options, platform });
   try {

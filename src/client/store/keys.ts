@@ -24,6 +24,7 @@ import {
 import { RequestError } from "../errors.ts";
 import { checkedBytes } from "../inputs.ts";
 import { kindOf } from "../options.ts";
+import { type OptionSchema, validateOptions } from "../validation.ts";
 
 /** Bytes or text; in a database a tuple, or the bytes of an encoded tuple. */
 export type Key = string | Uint8Array | TupleKey;
@@ -49,7 +50,7 @@ export interface Selector {
   readonly before?: Key | undefined;
 }
 
-const BOUNDS: readonly string[] = ["prefix", "from", "before"] satisfies (keyof Selector)[];
+export const SELECTOR_OPTIONS: OptionSchema<Selector> = { prefix: "any", from: "any", before: "any" };
 const NOTHING = new Uint8Array();
 
 /**
@@ -119,13 +120,7 @@ function requireSelector(selector: Selector): void {
   if (kind !== "an object") {
     throw new RequestError(`a range is ${kind}; give { prefix }, or { from, before }`);
   }
-  requireKnown("a range", selector, BOUNDS);
-}
-
-/** Where no types are checked, `{ ttl: 10 }` would otherwise make a pair that never goes. */
-export function requireKnown(what: string, given: object, names: readonly string[]): void {
-  const other = Object.keys(given).find((name) => !names.includes(name));
-  if (other !== undefined) throw new RequestError(`${what} has no ${other}; give ${names.join(", ")}`);
+  validateOptions("range selector", selector, SELECTOR_OPTIONS);
 }
 
 /** The bounds of a range to delete. A bound that is undefined by mistake must not select everything. */
@@ -144,6 +139,7 @@ export function nextKey(key: Uint8Array): Uint8Array {
 }
 
 export function checkedDatabase(name: string): string {
+  if (typeof name !== "string") throw new RequestError(`database name must be a string, got ${kindOf(name)}`);
   const { length } = new TextEncoder().encode(name);
   if (length > 0 && length <= MAX_SPACE_NAME_BYTES) return name;
   throw new RequestError(`the name of a database has ${length} B; give 1 to ${MAX_SPACE_NAME_BYTES}`);

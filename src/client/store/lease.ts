@@ -6,7 +6,7 @@
  */
 import { onAbort } from "../abort_listeners.ts";
 import { LeaseLostError, RefusedError } from "../errors.ts";
-import { type CallOptions, checkWhole, MAX_TIMEOUT_MS } from "../options.ts";
+import { type CallOptions, checkWhole, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
 import { refusedBy } from "./refusals.ts";
@@ -173,5 +173,5 @@ export class Lease implements AsyncDisposable {
 
 /** Behind thousands of this program's other writes, the lease would end before its renewal has left. */
 function urgent(options: CallOptions): CallOptions & { readonly isUrgent: true } {
-  return { ...options, isUrgent: true };
+  return { ...pickCallOptions(options), isUrgent: true };
 }

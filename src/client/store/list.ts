@@ -4,7 +4,7 @@
  * @module
  */
 import { type Range, type StoredPair, versionstampOf } from "../../../packraft/mod.ts";
-import { type CallOptions, checkWhole } from "../options.ts";
+import { type CallOptions, checkWhole, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { boundsOf, nextKey, type Selector } from "./keys.ts";
@@ -82,7 +82,7 @@ export class EntryList implements AsyncIterable<Entry> {
 
   async *#stream(range: Range): AsyncGenerator<readonly StoredPair[], void> {
     const read = { space: this.#space, ranges: [range] };
-    for await (const { pairs, version } of this.#calls.readStream(read, this.#options)) {
+    for await (const { pairs, version } of this.#calls.readStream(read, pickCallOptions(this.#options))) {
       this.#version = version;
       yield pairs;
     }
@@ -96,7 +96,7 @@ export class EntryList implements AsyncIterable<Entry> {
       const page = { ...range, from, before, limit: Math.min(left, pageSize) };
       const { version, ranges } = await this.#calls.read(
         { space: this.#space, ranges: [page] },
-        this.#options,
+        pickCallOptions(this.#options),
       );
       const { pairs = [], hasMore = false } = ranges[0] ?? {};
       // The version of the last page would be wrong: a watch after it would miss later changes to earlier pages. A

@@ -18,7 +18,7 @@ import {
   RequestError,
   SessionLostError,
 } from "../errors.ts";
-import { type CallOptions, checkedTimeout } from "../options.ts";
+import { type CallOptions, checkedTimeout, kindOf } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { compareBytes } from "../../../packraft/byte_order.ts";
@@ -188,7 +188,7 @@ export class Locks {
     try {
       const place = await new AtomicOperation(this.#calls, LOCK_SPACE)
         .setVersionstamped(prefix, { value: new TextEncoder().encode(value), encoding: "bytes" }, { lease })
-        .commit(options);
+        .commit({ signal: options.signal });
       if (!place.ok) return undefined;
       const token = place.version;
       const signal = AbortSignal.any([options.signal, lease.signal]);
@@ -298,6 +298,7 @@ function isOver(error: unknown): boolean {
 
 /** The prefix of all keys in a queue. */
 function queueOf(name: string): Uint8Array {
+  if (typeof name !== "string") throw new RequestError(`lock name must be a string, got ${kindOf(name)}`);
   const key = encodeTupleKey([name]);
   const bytes = key.length - encodeTupleKey([""]).length;
   if (bytes >= 1 && bytes <= MAX_NAME_BYTES) return key;

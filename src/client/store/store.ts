@@ -6,8 +6,9 @@
 import { DEFAULT_DATABASE, type SpaceReport, versionstampOf } from "../../../packraft/mod.ts";
 import type { DraftyClient } from "../client.ts";
 import { BadAnswerError, ClientError, OutcomeUnknownError, RequestError } from "../errors.ts";
-import { type CallOptions, kindOf } from "../options.ts";
-import { AtomicOperation, LIFETIME, type Lifetime } from "./atomic_operation.ts";
+import { CALL_OPTIONS, type CallOptions, kindOf, pickCallOptions } from "../options.ts";
+import { type OptionSchema, validateOptions } from "../validation.ts";
+import { AtomicOperation, type Lifetime, LIFETIME_OPTIONS } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import {
@@ -18,8 +19,8 @@ import {
   type Key,
   keyBytes,
   nextKey,
-  requireKnown,
   type Selector,
+  SELECTOR_OPTIONS,
   type Value,
 } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
@@ -28,7 +29,23 @@ import { type Holder, type Lock, LOCK_SPACE, type LockOptions, Locks } from "./l
 import { refusedBy } from "./refusals.ts";
 import { afterVersionOf, ChangeWatch, NewsWalk, type WatchOptions } from "./watch.ts";
 
-const PUT_OPTIONS: readonly string[] = [...LIFETIME, "timeoutMs", "signal"];
+const PUT_OPTIONS: OptionSchema<Lifetime & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };
+const LIST_OPTIONS: OptionSchema<ListOptions> = {
+  limit: "any",
+  reverse: "boolean",
+  keysOnly: "boolean",
+  pageSize: "any",
+  oneMoment: "boolean",
+  ...CALL_OPTIONS,
+};
+const WATCHED_OPTIONS: OptionSchema<Watched> = { keys: "any", ...SELECTOR_OPTIONS };
+const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
+  after: "string",
+  signal: "AbortSignal",
+  onStatus: "function",
+};
+const LEASE_OPTIONS: OptionSchema<LeaseOptions> = { ttlMs: "any", ...CALL_OPTIONS };
+const LOCK_OPTIONS: OptionSchema<LockOptions> = { value: "string", ...LEASE_OPTIONS };
 
 /** Several ranges as they were at one moment. */
 export interface Snapshot {
@@ -84,12 +101,14 @@ export class DraftyStore implements AsyncDisposable {
 
   /** The databases that exist. */
   async databases(options?: CallOptions): Promise<SpaceReport[]> {
+    validateOptions("databases()", options, CALL_OPTIONS);
     const spaces = await this.#calls.spaces(options);
     return spaces.filter(({ space }) => space !== "" && space !== LOCK_SPACE);
   }
 
   /** Removes a database and all its entries. That of the locks is refused. */
   async dropDatabase(name: string, options?: CallOptions): Promise<void> {
+    validateOptions("dropDatabase()", options, CALL_OPTIONS);
     // A holder watches only its lease, which would stay. It would go on beside the next holder.
     if (name === LOCK_SPACE) {
       throw new RequestError(
@@ -97,7 +116,7 @@ export class DraftyStore implements AsyncDisposable {
           "end the holder of a lock, and the lock goes with its lease",
       );
     }
-    const { result } = await this.#calls.command("dropSpace", { space: this.database(name).space }, options);
+    const { result } = await this.#calls.command("dropSpace", { space: checkedDatabase(name) }, options);
     if (result.status !== "done") throw refusedBy(result);
   }
 
@@ -106,6 +125,7 @@ export class DraftyStore implements AsyncDisposable {
    * it began.
    */
   async get(key: Key, options?: CallOptions): Promise<Entry | undefined> {
+    validateOptions("get()", options, CALL_OPTIONS);
     const bytes = keyBytes(this.space, key);
     const range = { from: bytes, before: nextKey(bytes), limit: 1, reverse: false, select: "pairs" } as const;
     const { ranges } = await this.#calls.read({ space: this.space, ranges: [range] }, options);
@@ -115,12 +135,12 @@ export class DraftyStore implements AsyncDisposable {
 
   /** Sets a key, whatever its value was. To check the old value first, use `atomic()`. */
   async put(key: Key, value: Value, options?: Lifetime & CallOptions): Promise<{ readonly version: string }> {
-    if (options !== undefined) requireKnown("a put", options, PUT_OPTIONS);
+    validateOptions("put()", options, PUT_OPTIONS);
     const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
       options?.lease === undefined;
     const { value: bytes, encoding } = encodedValue(this.space, value);
     if (isPlain && this.space === "" && encoding === "bytes") {
-      const { index } = await this.cluster.put(keyBytes("", key), bytes, options);
+      const { index } = await this.cluster.put(keyBytes("", key), bytes, options && pickCallOptions(options));
       return { version: versionstampOf(index) };
     }
     const { ttlMs, expiresAt, lease } = options ?? {};
@@ -129,8 +149,9 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   /** Removes a key if it exists. */
-  delete(key: Key, options?: CallOptions): Promise<{ readonly version: string }> {
-    return this.#done(this.atomic().delete(key), options);
+  async delete(key: Key, options?: CallOptions): Promise<{ readonly version: string }> {
+    validateOptions("delete()", options, CALL_OPTIONS);
+    return await this.#done(this.atomic().delete(key), options);
   }
 
   /**
@@ -138,6 +159,7 @@ export class DraftyStore implements AsyncDisposable {
    * of entries removed. If it fails after a part, the error is an `OutcomeUnknownError`.
    */
   async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
+    validateOptions("deleteRange()", options, CALL_OPTIONS);
     const range = { space: this.space, ...boundsToDelete(this.space, selector) };
     let count = 0;
     try {
@@ -162,11 +184,13 @@ export class DraftyStore implements AsyncDisposable {
 
   /** The entries of a range, in the order of their keys' bytes: walk them with `for await`. */
   list(selector: Selector = {}, options: ListOptions = {}): EntryList {
+    validateOptions("list()", options, LIST_OPTIONS);
     return new EntryList(this.#calls, this.space, selector, options);
   }
 
   /** The number of entries in a range. */
   async count(selector: Selector = {}, options?: CallOptions): Promise<number> {
+    validateOptions("count()", options, CALL_OPTIONS);
     const range = { ...boundsOf(this.space, selector), limit: 0, reverse: false, select: "count" } as const;
     const { ranges } = await this.#calls.read({ space: this.space, ranges: [range] }, options);
     return ranges[0]?.count ?? 0;
@@ -174,6 +198,7 @@ export class DraftyStore implements AsyncDisposable {
 
   /** Reads up to ten ranges as they are at one moment. Memory holds all their entries. */
   async snapshot(selectors: readonly Selector[], options?: CallOptions): Promise<Snapshot> {
+    validateOptions("snapshot()", options, CALL_OPTIONS);
     const ranges = selectors.map((selector) => {
       return { ...boundsOf(this.space, selector), limit: 0, reverse: false, select: "pairs" } as const;
     });
@@ -188,12 +213,18 @@ export class DraftyStore implements AsyncDisposable {
    * Every change after a version, or from this call on. The changes come in order and each comes
    * once, even when nodes fail. Fails with a `HistoryGoneError` if the nodes no longer keep the next change.
    */
-  watch(watched: Watched = {}, { after, signal, onStatus }: WatchOptions = {}): ChangeWatch {
+  watch(watched: Watched = {}, options: WatchOptions = {}): ChangeWatch {
     const kind = kindOf(watched);
     if (kind !== "an object") {
       throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { from, before }`);
     }
+    validateOptions("watch()", watched, WATCHED_OPTIONS);
+    validateOptions("watch()", options, WATCH_OPTIONS);
+    const { after, signal, onStatus } = options;
     const { keys = [], ...selector } = watched;
+    if (!Array.isArray(keys)) {
+      throw new RequestError(`watch(): keys must be an array, got ${kindOf(keys)}`, "invalidOption");
+    }
     const isRange = Object.values(selector).some((bound) => bound !== undefined);
     // A list that happens to be empty must not turn into all keys.
     if (watched.keys?.length === 0 && !isRange) {
@@ -212,41 +243,47 @@ export class DraftyStore implements AsyncDisposable {
    * Asks for a lease, which renews itself. Entries that are set with it go when it ends, or some time after this
    * program has died.
    */
-  lease(options?: LeaseOptions): Promise<Lease> {
-    return Lease.grant(this.#calls, options);
+  async lease(options?: LeaseOptions): Promise<Lease> {
+    validateOptions("lease()", options, LEASE_OPTIONS);
+    return await Lease.grant(this.#calls, options);
   }
 
   /** Waits for the lock of this name. The lock is held until it is released or lost. */
-  lock(name: string, options?: LockOptions): Promise<Lock> {
-    return this.#locks.take(name, options);
+  async lock(name: string, options?: LockOptions): Promise<Lock> {
+    validateOptions("lock()", options, LOCK_OPTIONS);
+    return await this.#locks.take(name, options);
   }
 
   /**
    * Calls `lead` each time this program becomes the leader, that is, when it gets the lock of this name. If it loses
    * the lock, it waits for it again. Resolves to what `lead` returns while it still has the lock.
    */
-  elect<Result>(
+  async elect<Result>(
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
     options?: LockOptions,
   ): Promise<Result> {
-    return this.#locks.elect(name, lead, options);
+    validateOptions("elect()", options, LOCK_OPTIONS);
+    return await this.#locks.elect(name, lead, options);
   }
 
   /** Who holds the lock of this name, or leads by it; undefined if nobody does. */
-  holder(name: string, options?: CallOptions): Promise<Holder | undefined> {
-    return this.#locks.holder(name, options);
+  async holder(name: string, options?: CallOptions): Promise<Holder | undefined> {
+    validateOptions("holder()", options, CALL_OPTIONS);
+    return await this.#locks.holder(name, options);
   }
 
-  /** Closes all connections. Requests that are under way fail. */
-  close(): void {
-    this.#calls.close();
+  /**
+   * Closes the client: pending requests fail, and its locks are aborted and released. Resolves when they are released, or
+   * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
+   */
+  async close(): Promise<void> {
+    if (this.space === "") await this.#calls.close();
   }
 
   /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
-    this.close();
-    return Promise.resolve();
+    return this.close();
   }
 
   get #locks(): Locks {
@@ -254,7 +291,7 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   async #done(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
-    const committed = await operation.commit(options);
+    const committed = await operation.commit(pickCallOptions(options));
     if (!committed.ok) throw new BadAnswerError("the node says that a check failed, but the write had none");
     return { version: committed.version };
   }

@@ -1,0 +1,99 @@
+/**
+ * Runtime validation of option objects. Without it, a JavaScript caller's `{ ttl: 10 }` would create a permanent key,
+ * and `{ ifVersion }` would delete unconditionally.
+ *
+ * @module
+ */
+import { RequestError } from "./errors.ts";
+
+/** "any" marks an option whose value is validated where it is used. */
+type OptionType = "any" | "boolean" | "string" | "function" | "AbortSignal";
+
+/** The options that a call accepts. The compiler keeps a schema in step with its interface. */
+export type OptionSchema<Options = Record<string, unknown>> = {
+  readonly [Name in keyof Required<Options>]: OptionType;
+};
+
+/** Names from other key-value clients that are too different from ours to be matched by spelling. */
+const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]])[] = [
+  [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
+  [/^(start|gte)/, ["from", "after"]],
+  [/^(end|to|lt)$/, ["before"]],
+  [/^(since|from|version|revision)/, ["after"]],
+  [/^(deadline|wait)/, ["timeoutMs"]],
+  [/^(ssl|secure|ca)$/, ["tls"]],
+];
+const CONDITION = /^(if|prev|version|revision|(cas|nx|xx)$)/;
+
+/** Throws a `RequestError` unless `options` is undefined or matches the schema. `call` prefixes the message. */
+export function validateOptions(call: string, options: unknown, schema: OptionSchema): void {
+  if (options === undefined) return;
+  if (!isOptionsObject(options)) {
+    throw new RequestError(
+      `${call}: expected an object, got ${describeType(options)}; ${formatValidOptions(schema)}`,
+      "invalidOption",
+    );
+  }
+  for (const name in options) {
+    if (!Object.hasOwn(schema, name)) {
+      const fix = suggestOption(name, Object.keys(schema)) ?? formatValidOptions(schema);
+      throw new RequestError(`${call}: unknown option ${JSON.stringify(name)}; ${fix}`, "unknownOption");
+    }
+    const type = schema[name];
+    const value = options[name];
+    if (value === undefined || type === "any") continue;
+    if (type === (isSignal(value) ? "AbortSignal" : typeof value)) continue;
+    throw new RequestError(
+      `${call}: option "${name}" must be of type ${type}, got ${describeType(value)}`,
+      "invalidOption",
+    );
+  }
+}
+
+/** Returns advice for an unknown option, or undefined if it resembles nothing. */
+export function suggestOption(name: string, known: readonly string[]): string | undefined {
+  const given = name.toLowerCase().replaceAll(/[-_]/g, "");
+  const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
+  // A guess must never advise turning off a safeguard.
+  const candidates = known.filter((option) => option !== "insecure");
+  const match = candidates.find((option) => isSimilar(given, option.toLowerCase())) ??
+    synonyms.find((option) => known.includes(option));
+  if (match !== undefined) return `did you mean "${match}"?`;
+  return CONDITION.test(given) ? "for a conditional write, use atomic().check()" : undefined;
+}
+
+/** The type or class of a value. Never the value itself, which may be a secret. */
+export function describeType(value: unknown): string {
+  if (value === null) return "null";
+  if (value instanceof Promise) return "Promise (missing await?)";
+  return typeof value === "object" ? value.constructor?.name ?? "object" : typeof value;
+}
+
+/** Checks the shape, because a signal from another realm (a test runner's sandbox) fails `instanceof`. */
+export function isSignal(value: unknown): value is AbortSignal {
+  const signal = value as AbortSignal | undefined;
+  return typeof signal?.addEventListener === "function" && typeof signal.aborted === "boolean";
+}
+
+/** A Promise, a Date or an instance with only private fields has no keys, and must not pass for `{}`. */
+function isOptionsObject(value: unknown): value is Record<string, unknown> {
+  if (Object.prototype.toString.call(value) !== "[object Object]") return false;
+  const prototype = Object.getPrototypeOf(value);
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null;
+  return isPlain || Object.keys(value as object).length > 0;
+}
+
+function formatValidOptions(schema: OptionSchema): string {
+  const names = Object.keys(schema);
+  return names.length === 0 ? "this call takes no options" : `valid options: ${names.join(", ")}`;
+}
+
+/** Whether one name contains the other, or they differ by one edit or one swap of adjacent letters. */
+function isSimilar(a: string, b: string): boolean {
+  if (Math.min(a.length, b.length) >= 3 && (a.includes(b) || b.includes(a))) return true;
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) at++;
+  const [x, y] = [a.slice(at), b.slice(at)];
+  return x.slice(1) === y.slice(1) || x.slice(1) === y || x === y.slice(1) ||
+    x.charAt(1) + x.charAt(0) + x.slice(2) === y;
+}

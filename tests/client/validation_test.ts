@@ -1,0 +1,169 @@
+/**
+ * Every client call rejects invalid options before it sends anything.
+ */
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import {
+  connect,
+  DraftyClient,
+  DraftyStore,
+  Kv,
+  openKv,
+  RequestError,
+  StoreCalls,
+} from "../../src/client/mod.ts";
+import { suggestOption } from "../../src/client/validation.ts";
+import { FakeTime } from "./fake_time.ts";
+
+const servers = [{ host: "localhost", port: 1 }];
+// The client is closed, so a call that passes validation fails with a different error.
+const client = new DraftyClient({ servers });
+client.close();
+const calls = new StoreCalls(client, new FakeTime());
+const store = new DraftyStore(calls);
+const address = { host: "h", peerPort: 1, clientPort: 2 };
+
+/** The arguments that precede each method's options; null if it has none. */
+const METHODS: [object, Record<string, unknown[] | null>][] = [
+  [client, {
+    put: ["k", "v"],
+    delete: ["k"],
+    get: ["k"],
+    getStale: ["k"],
+    data: [],
+    dataStale: [],
+    pages: [],
+    submit: ["c"],
+    query: ["q"],
+    queryOnce: ["q"],
+    answers: ["q"],
+    subscribe: ["q"],
+    members: [],
+    register: [1, address],
+    deregister: [1],
+    move: [1, address],
+    transfer: [1],
+    explain: [],
+    sight: [],
+    ping: [],
+    status: [],
+    snapshot: [],
+    console: [""],
+    clone: null,
+    holdWrites: null,
+    close: null,
+  }],
+  [store, {
+    database: null,
+    databases: [],
+    dropDatabase: ["d"],
+    get: ["k"],
+    put: ["k", "v"],
+    delete: ["k"],
+    deleteRange: [{}],
+    atomic: null,
+    list: [{}],
+    count: [{}],
+    snapshot: [[]],
+    watch: [{}],
+    lease: [],
+    lock: ["l"],
+    elect: ["l", () => {}],
+    holder: ["l"],
+    close: null,
+  }],
+  [store.atomic(), {
+    check: null,
+    set: ["k", "v"],
+    setVersionstamped: ["k", "v"],
+    delete: ["k"],
+    deleteRange: [{}],
+    sum: ["k", 1n],
+    min: ["k", 1n],
+    max: ["k", 1n],
+    commit: [],
+  }],
+];
+
+async function assertInvalid(call: () => unknown, reason: string, label?: string): Promise<void> {
+  const error = await assertRejects(async () => await call(), RequestError, undefined, label);
+  assertEquals(error.reason, reason, label);
+}
+
+Deno.test("every method rejects unknown options and options that are not an object", async () => {
+  for (const [target, methods] of METHODS) {
+    const properties = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(target));
+    for (const [name, { value: method }] of Object.entries(properties)) {
+      const args = methods[name];
+      if (name === "constructor" || method === undefined || args === null) continue;
+      if (args === undefined) throw new Error(`add ${name}() to METHODS`);
+      const callWith = (options: unknown) => () => {
+        const result = method.call(target, ...args, options);
+        return result.next?.() ?? result;
+      };
+      for (const options of [{ ifVersion: undefined }, { toString: 1 }]) {
+        await assertInvalid(callWith(options), "unknownOption", name);
+      }
+      for (const options of [5, "v", null, [], new Date(), Promise.resolve(), new AbortController().signal]) {
+        await assertInvalid(callWith(options), "invalidOption", name);
+      }
+    }
+  }
+});
+
+Deno.test("connection options are validated, including nested ones", async () => {
+  for (const options of [{ timeout: 1 }, { cluster: { name: "a" } }, { tls: { caFile: "a" } }] as object[]) {
+    await assertInvalid(() => new DraftyClient({ servers, ...options }), "unknownOption");
+    await assertInvalid(() => connect("localhost:1", options), "unknownOption");
+    await assertInvalid(() => openKv({ servers, ...options }), "unknownOption");
+  }
+  await assertInvalid(() => connect("localhost:1", { database: "d" } as never), "unknownOption");
+});
+
+Deno.test("option values of the wrong type are rejected", async () => {
+  for (const lease of [7, 0, "7", null, { id: 7 }, Promise.resolve()] as never[]) {
+    await assertInvalid(() => store.put("k", "v", { lease }), "invalidOption");
+    await assertInvalid(() => store.atomic().set("k", "v", { lease }), "invalidOption");
+  }
+  await assertInvalid(() => store.list({}, { reverse: "false" as never }), "invalidOption");
+  await assertInvalid(() => store.lock("l", { value: {} as never }), "invalidOption");
+  await assertInvalid(() => store.watch({}, { signal: new AbortController() as never }), "invalidOption");
+  await assertInvalid(() => store.watch({ keys: "k" as never }), "invalidOption");
+});
+
+Deno.test("a mistaken argument never deletes everything", async () => {
+  for (const selector of [/^a/, new Map(), Promise.resolve(), new Uint8Array(), store.list()] as never[]) {
+    await assertInvalid(() => store.deleteRange(selector), "invalidOption");
+  }
+  await assertRejects(() => store.dropDatabase(undefined as never), RequestError);
+});
+
+Deno.test("suggestions cover typos and the names that other clients use", () => {
+  const known = ["ttlMs", "expiresAt", "lease", "timeoutMs", "signal", "insecure", "tls"];
+  const expected = {
+    ttl: "ttlMs",
+    EX: "ttlMs",
+    expiresIn: "ttlMs",
+    expireAt: "expiresAt",
+    leaseId: "lease",
+    timeout_ms: "timeoutMs",
+    singal: "signal",
+    secure: "tls",
+    colour: undefined,
+  };
+  for (const [name, option] of Object.entries(expected)) {
+    assertEquals(suggestOption(name, known)?.split('"')[1], option, name);
+  }
+});
+
+Deno.test("Kv rejects mistaken options but ignores those of a wrapping library", async () => {
+  const kv = new Kv(calls, "d");
+  for (const options of [{ expiresIn: 1 }, { ttlMs: 1 }, { lease: 1 }, { nx: true }, 5] as never[]) {
+    await assertRejects(() => kv.set(["k"], 1, options), TypeError);
+  }
+  for (const expiry of [{ ttl: 1 }, { expireIn: "1" }] as object[]) {
+    assertThrows(() => kv.atomic().mutate({ type: "set", key: ["k"], value: 1, ...expiry }), TypeError);
+  }
+  await assertRejects(() => kv.delete(["k"], { versionstamp: "0" } as never), TypeError);
+  assertThrows(() => kv.list({ prefix: [] }, { reversed: true } as never), TypeError);
+  kv.atomic().set(["k"], 1, { expireIn: 1, retry: 3 } as never);
+});
