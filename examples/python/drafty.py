@@ -11,10 +11,12 @@ of it: NotDone, or Unknown if nobody can tell. A client is for one thread. From 
 
     python3 drafty.py 127.0.0.1:9001 put colour green
 
-A cluster that wants to know who asks is sent the `token`; from a shell it is in the variable DRAFTY_TOKEN.
+A cluster that wants to know who asks is sent the `token`; from a shell it is in the variable DRAFTY_TOKEN. This client
+has no TLS, so it sends a token only to loopback addresses unless you pass `insecure=True` (`--insecure` in a shell).
 """
 
 import io
+import ipaddress
 import os
 import random
 import secrets
@@ -41,14 +43,25 @@ class ProtocolError(Exception):
 # ----------------------------------------------------------------------------------- the client
 
 
+def is_loopback(host):
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host.lower() == "localhost"
+
+
 class Client:
     """Looks for the leader, and asks until there is an answer or `timeout` seconds have passed.
 
     A node that is silent for `attempt_timeout` seconds is given up, and another asked. `cluster` is the uid of the cluster
     that is meant; without it that of the first node that answers, from then on."""
 
-    def __init__(self, *servers, timeout=5.0, attempt_timeout=1.0, cluster="", token=""):
+    def __init__(self, *servers, timeout=5.0, attempt_timeout=1.0, cluster="", token="", insecure=False):
         self.servers = [(host.strip("[]"), int(port)) for host, _, port in (s.rpartition(":") for s in servers)]
+        for host, _ in self.servers:
+            if token and not insecure and not is_loopback(host):
+                raise NotDone(f"refusing to send the token to {host} without TLS; "
+                              "on a trusted network, pass insecure=True or --insecure")
         self.timeout, self.attempt_timeout, self.cluster, self.token = timeout, attempt_timeout, cluster, token
         self.server, self.connection, self.stream = self.servers[0], None, None
         self.begin_session()
@@ -319,11 +332,13 @@ def check(is_right, error):
 
 if __name__ == "__main__":
     WORDS = {"put": 2, "get": 1, "delete": 1}  # how many follow each command
-    address, command, *words = sys.argv[1:] if len(sys.argv) > 2 else ("", "")
+    insecure = sys.argv[1:2] == ["--insecure"]
+    arguments = sys.argv[2:] if insecure else sys.argv[1:]
+    address, command, *words = arguments if len(arguments) > 1 else ("", "")
     if not address.rpartition(":")[2].isdigit() or WORDS.get(command) != len(words):
-        sys.exit("usage: drafty.py HOST:PORT put KEY VALUE | get KEY | delete KEY")
+        sys.exit("usage: drafty.py [--insecure] HOST:PORT put KEY VALUE | get KEY | delete KEY")
     try:
-        with Client(address, token=os.environ.get("DRAFTY_TOKEN", "")) as client:
+        with Client(address, token=os.environ.get("DRAFTY_TOKEN", ""), insecure=insecure) as client:
             answer = getattr(client, command)(*(os.fsencode(word) for word in words))
     except (NotDone, Unknown) as failure:
         sys.exit(f"{'not done' if isinstance(failure, NotDone) else 'nobody knows whether it was done'}: {failure}")

@@ -54,7 +54,7 @@ export class LoadClients implements Disposable {
     servers: readonly ServerAddress[],
     count: number,
     isOneShot = false,
-    more: Pick<DraftyClientOptions, "token" | "platform"> = {},
+    more: Pick<DraftyClientOptions, "token" | "platform" | "insecure"> = {},
   ) {
     this.all = Array.from(
       { length: count },

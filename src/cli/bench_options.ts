@@ -30,7 +30,7 @@ const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
 /** These would have no effect, and people would take the figures for those of what they have asked for. */
-const NOT_WITH_CONNECT = ["server", "token-file", "one-shot", "connections", ...WORKS];
+const NOT_WITH_CONNECT = ["server", "token-file", "insecure", "one-shot", "connections", ...WORKS];
 
 /** One of the loads. */
 export interface Workload {
@@ -82,7 +82,11 @@ export function benchOptionsOf(given: Arguments): BenchOptions {
     seconds: secondsOf(given.values.get("seconds")),
     isOneShot: given.flags.has("one-shot"),
     servers: given.values.get("server")?.split(",").map((text) => serverAddress("server", text)),
-    credentials: { ...credentialsOf(given), platform: addressPlatform(given) },
+    credentials: {
+      ...credentialsOf(given),
+      platform: addressPlatform(given),
+      insecure: given.flags.has("insecure"),
+    },
     isJson: given.flags.has("json"),
   };
 }

@@ -55,7 +55,7 @@ export function askingOf(
     : durationMs("timeout", timeout);
   const guid = given.values.get("guid");
   const clientId = guid === undefined ? undefined : guidBytes("guid", guid);
-  const { targets, readFrom, cluster, isPolite, platform } = more.nodeAddress === undefined
+  const { targets, readFrom, cluster, isPolite, platform, insecure } = more.nodeAddress === undefined
     ? targetsOf(given, node)
     : {
       ...targetsOf(given, undefined),
@@ -63,7 +63,7 @@ export function askingOf(
     };
   const named = targets.map((target) => target.address);
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
-  const credentials = { ...credentialsOf(given), platform: more.platform ?? platform };
+  const credentials = { ...credentialsOf(given), platform: more.platform ?? platform, insecure };
   const client = new DraftyClient({
     isOneShot: more.isOneShot,
     onRedirect: more.onRedirect,
@@ -95,6 +95,8 @@ interface Targets {
   readonly isPolite: boolean;
   /** How to connect: with TLS, if the cluster uses it. */
   readonly platform: ClientPlatform;
+  /** Allows sending the token without TLS. A configuration allows it only for its own cluster, not for `--server`. */
+  readonly insecure: boolean;
 }
 
 /** Needs no configuration if the options give an address. */
@@ -114,6 +116,7 @@ export function targetsOf(given: Arguments, node: number | undefined): Targets {
       cluster: clusterMeantBy(config),
       isPolite: config.isPolite,
       platform: clientPlatform(config.tls, config.clusterId),
+      insecure: config.isInsecure || given.flags.has("insecure"),
     };
   }
   if (node !== undefined) throw new UsageError("--server and a node exclude each other; give one of them");
@@ -127,6 +130,7 @@ export function targetsOf(given: Arguments, node: number | undefined): Targets {
     cluster: {},
     isPolite: false,
     platform: addressPlatform(given),
+    insecure: given.flags.has("insecure"),
   };
 }
 

@@ -5,7 +5,7 @@
  */
 import type { Option } from "./arguments.ts";
 import type { ClientCommand } from "./client_context.ts";
-import { TOKEN_FILE_OPTION } from "./credentials.ts";
+import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { GUID, LONG_TIMEOUT_MS, STALE, STORE_COMMANDS } from "./store_commands.ts";
 
 /** The options of every request. */
@@ -18,6 +18,7 @@ export const REQUEST_OPTIONS: readonly Option[] = [
   { name: "node", value: "N", summary: "ask this node first; by default any that can be reached" },
   { name: "server", value: "HOST:PORT", summary: "ask this address first, without a configuration" },
   TOKEN_FILE_OPTION,
+  INSECURE_OPTION,
   { name: "timeout", value: "TIME", summary: "how long to try, such as 500ms, 5s (the default) or 1m" },
   { name: "polite", summary: "answer with courtesy; so does a cluster whose configuration asks for it" },
   { name: "json", summary: "print one JSON value, errors too" },

@@ -8,7 +8,7 @@ import type { Option } from "./arguments.ts";
 import { ACCESS_COMMANDS } from "./access_commands.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
 import { type Command, CONFIG_OPTION } from "./command.ts";
-import { TOKEN_FILE_OPTION } from "./credentials.ts";
+import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { SIM_COMMAND } from "./sim_description.ts";
 import { StopSignals } from "./stop_signals.ts";
 
@@ -166,6 +166,7 @@ answer in time.`,
       { name: "node", value: "N", summary: "explain what this node does; by default the whole cluster" },
       { name: "server", value: "HOST:PORT", summary: "begin with this address, without a configuration" },
       TOKEN_FILE_OPTION,
+      INSECURE_OPTION,
       { name: "timeout", value: "TIME", summary: "how long to wait for each node, by default 1s" },
       { name: "json", summary: "print one JSON object: the sentences, and what each node has told" },
     ],
@@ -191,6 +192,7 @@ Exit codes: 0 explained, 2 usage, 3 configuration, 7 another cluster answers, 8 
         summary: "the node with its client port there, without a configuration",
       },
       TOKEN_FILE_OPTION,
+      INSECURE_OPTION,
       { name: "server-msgs", summary: "show from the start what it tells other nodes, and hears from them" },
       { name: "client-msgs", summary: "show from the start what clients ask it" },
       {
@@ -316,6 +318,7 @@ Exit codes: 0 recovered, 1 the answer was no, 2 usage, 4 not a data directory, i
         summary: "load this cluster; by default three nodes that are started for it",
       },
       TOKEN_FILE_OPTION,
+      INSECURE_OPTION,
       { name: "json", summary: "print one JSON array with an object for each load" },
     ],
     details:

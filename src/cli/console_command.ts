@@ -24,13 +24,14 @@ const SWITCHES = ["server-msgs", "client-msgs"] as const;
 export async function runConsole(given: Arguments, io: CliIo): Promise<number> {
   const named = given.values.get("node");
   const node = named === undefined ? undefined : nodeNumber("node", named);
-  const { targets: [target, other], platform } = targetsOf(given, node);
+  const { targets: [target, other], platform, insecure } = targetsOf(given, node);
   if (target === undefined || other !== undefined) {
     throw new UsageError("console needs to know which node; name it: drafty console --node 1");
   }
   using client = new DraftyClient({
     ...credentialsOf(given),
     platform,
+    insecure,
     servers: [target.address],
     timeoutMs: TIMEOUT_MS,
   });

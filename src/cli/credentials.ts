@@ -18,8 +18,13 @@ export const TOKEN_FILE_OPTION: Option = {
     "the token, for a cluster that wants one; by default in DRAFTY_TOKEN, or in the file DRAFTY_TOKEN_FILE",
 };
 
+export const INSECURE_OPTION: Option = {
+  name: "insecure",
+  summary: "allow sending the token without TLS to a non-loopback host",
+};
+
 /** The options of a client that say who it is, and how it connects: TLS is a part of its platform. */
-export type Credentials = Pick<DraftyClientOptions, "token" | "platform">;
+export type Credentials = Pick<DraftyClientOptions, "token" | "platform" | "insecure">;
 
 /** The option wins over the environment. @throws {IoError} if the file cannot be read */
 export function credentialsOf({ values }: Pick<Arguments, "values">): Credentials {

@@ -31,9 +31,9 @@ export async function runExplain(given: Arguments, io: CliIo, credentials?: Cred
   const timeout = given.values.get("timeout");
   const timeoutMs = timeout === undefined ? MAX_WAIT_MS : durationMs("timeout", timeout);
   // All nodes are asked: to explain one of them, the report of the leader is needed too.
-  const { targets, platform, cluster: meant } = targetsOf(given, undefined);
+  const { targets, platform, insecure, cluster: meant } = targetsOf(given, undefined);
   const asking = {
-    ...credentials ?? { ...credentialsOf(given), platform: io.platform ?? platform },
+    ...credentials ?? { ...credentialsOf(given), platform: io.platform ?? platform, insecure },
     timeoutMs,
   };
   const cluster = await clusterReports(targets, asking);

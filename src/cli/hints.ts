@@ -115,6 +115,8 @@ function hintOfRefusal(reason: string): string | undefined {
   switch (reason) {
     case "alreadyMember":
       return "drafty client move N HOST:PEER:CLIENT";
+    case "cleartextToken":
+      return "set DRAFTY_TLS_CA to the CA certificate's path, or pass --insecure";
     case "noConsole":
       return "start it with --console, or with console = true in its cluster.toml";
     default:

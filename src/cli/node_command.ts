@@ -122,6 +122,7 @@ async function startUnlessStopped(
   using join = new DraftyClient({
     ...credentials,
     platform,
+    insecure: config.isInsecure,
     servers: [server],
     cluster: clusterMeantBy(config),
   });
@@ -147,6 +148,7 @@ function attachConsole(
     ...(serverMsgs ? ["--server-msgs"] : []),
     ...(clientMsgs ? ["--client-msgs"] : []),
     ...(tokenFile === undefined ? [] : ["--token-file", tokenFile]),
+    "--insecure", // the console connects only to this node, on the same host
   ];
   let attached: AttachedConsole;
   try {

@@ -105,6 +105,11 @@ export class Caller {
     return this.#shared.troubles.timedOut(limits.timeoutMs, beganMs(limits), false);
   }
 
+  /** The leader's address, if known. */
+  get leader(): ServerAddress | undefined {
+    return this.#shared.search.leader;
+  }
+
   /** The next request for the leader goes to this server first. */
   expectLeaderAt(server: ServerAddress): void {
     this.#shared.search.found(server);

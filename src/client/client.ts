@@ -70,6 +70,7 @@ const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverNumber: "any
 export class DraftyClient {
   /** How many servers the client was told of. */
   readonly serverCount: number;
+  readonly #options: DraftyClientOptions;
   readonly #caller: Caller;
   readonly #writer: Writer;
   readonly #readFrom: "leader" | "any";
@@ -77,6 +78,8 @@ export class DraftyClient {
   /** Does not connect yet: the first request does. Throws a `RequestError` if an option is wrong. */
   constructor(options: DraftyClientOptions) {
     const checked = checkedOptions(options);
+    // `checked.cluster` is updated when the client learns the cluster's uid.
+    this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = eventPlatformOf(checked.platform);
     this.#caller = new Caller({ ...checked, platform });
@@ -359,6 +362,14 @@ export class DraftyClient {
     validateOptions("console()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "ConsoleRequest", line: checkedLine(line) }, options);
     return expected(response, "ConsoleResponse");
+  }
+
+  /** Creates a client of the same cluster with the same options, but with its own session and connections. */
+  clone(): DraftyClient {
+    const clone = new DraftyClient({ ...this.#options, clientId: undefined });
+    const { leader } = this.#caller;
+    if (leader !== undefined) clone.#caller.expectLeaderAt(leader);
+    return clone;
   }
 
   /** Closes all connections. Requests that are under way fail. */

@@ -22,7 +22,7 @@ import {
   SessionLostError,
   UnauthenticatedError,
 } from "./errors.ts";
-import { isSameServer, nameOf, type ServerAddress } from "./platform.ts";
+import { isSameServer, type ServerAddress } from "./platform.ts";
 
 /** How an attempt ended. */
 export type Attempt =
@@ -197,16 +197,6 @@ export class RequestProgress {
     if (!isAmong(server, this.#strangers)) this.#strangers.push(server);
     if (this.#servers.some((known) => !isAmong(known, this.#strangers))) return this.#next(server);
     return { kind: "fail", error: this.#failure(OtherClusterError, message) };
-  }
-
-  /** The error for a redirect to a server that is no member: the client's token may not go there. */
-  strange(namedBy: ServerAddress, leader: ServerAddress): ClientError {
-    return this.#failure(
-      UnauthenticatedError,
-      `${nameOf(namedBy)} names ${
-        nameOf(leader)
-      } as the leader, and not as a member: the token is not sent there`,
-    );
   }
 
   #failure(

@@ -11,6 +11,7 @@ import {
   MAX_PORT,
   MAX_TOKEN_BYTES,
 } from "../../packraft/mod.ts";
+import { restrictToLoopback } from "./cleartext.ts";
 import { RequestError } from "./errors.ts";
 import type { ClientPlatform, ServerAddress, TlsOptions } from "./platform.ts";
 import { runtimePlatform } from "./runtimes.ts";
@@ -51,6 +52,8 @@ export interface DraftyClientOptions {
   readonly isOneShot?: boolean | undefined;
   /** Encrypts all connections, and makes sure that the servers are nodes of the cluster. */
   readonly tls?: TlsOptions | undefined;
+  /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
+  readonly insecure?: boolean | undefined;
   /** Who serves reads. By default the leader; with "any", any node does after it has asked the leader. */
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when a node names another node as the leader. */
@@ -88,6 +91,7 @@ export const CLIENT_OPTIONS: OptionSchema<DraftyClientOptions> = {
   clientId: "any",
   isOneShot: "boolean",
   tls: "any",
+  insecure: "boolean",
   readFrom: "any",
   onRedirect: "function",
   platform: "any",
@@ -132,7 +136,12 @@ export function checkedOptions(options: DraftyClientOptions) {
   }
   const cluster = checkedCluster(options.cluster ?? {});
   const tls = checkedTls(options.tls);
-  const platform = options.platform ?? runtimePlatform();
+  const token = checkedToken(options.token);
+  let platform = options.platform ?? runtimePlatform();
+  if (tls !== undefined) platform = tlsPlatform(tls, cluster.id, platform);
+  if (token !== undefined && platform.encrypted !== true && options.insecure !== true) {
+    platform = restrictToLoopback(platform, servers);
+  }
   return {
     servers: [...servers],
     timeoutMs: checkedTimeout("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS),
@@ -142,10 +151,10 @@ export function checkedOptions(options: DraftyClientOptions) {
     ),
     isOneShot: options.isOneShot ?? false,
     cluster,
-    token: checkedToken(options.token),
+    token,
     readFrom,
     onRedirect: options.onRedirect,
-    platform: tls === undefined ? platform : tlsPlatform(tls, cluster.id, platform),
+    platform,
   };
 }
 

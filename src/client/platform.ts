@@ -63,6 +63,19 @@ export interface ClientPlatform {
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
   /** Called after many requests. The platform can now load what is slow to load and makes each request cheaper. */
   expectMany?(): void;
+  /** True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it. */
+  readonly encrypted?: boolean;
+}
+
+/** A platform with the same clock and randomness that connects differently. */
+export function withConnect(platform: ClientPlatform, connect: ClientPlatform["connect"]): ClientPlatform {
+  return {
+    now: () => platform.now(),
+    random: () => platform.random(),
+    after: (delayMs, run) => platform.after(delayMs, run),
+    expectMany: () => platform.expectMany?.(),
+    connect,
+  };
 }
 
 /** `host:port`, an IPv6 address in brackets: names a server in messages and in maps. */

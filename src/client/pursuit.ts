@@ -157,7 +157,11 @@ export class Pursuit {
   #redirect(namedBy: ServerAddress, leader: number, address: ServerAddress): void {
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {
-      if (!servers.isTrusted(address)) throw this.#progress.strange(namedBy, address);
+      if (!servers.isTrusted(address)) {
+        // Usually transient: the redirecting node has died, or the membership is changing. Retry at the other servers.
+        const reason = `not contacted because ${nameOf(namedBy)} did not confirm that it is a member`;
+        return this.#decide(address, { kind: "unreachable", reason });
+      }
       onRedirect?.(leader, address);
       this.#attempt(address);
     };

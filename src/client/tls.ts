@@ -5,7 +5,7 @@
  */
 import { nameInCertificate, wordsOfName } from "../../packraft/mod.ts";
 import { RequestError } from "./errors.ts";
-import type { ClientPlatform, ServerCheck, TlsOptions } from "./platform.ts";
+import { type ClientPlatform, type ServerCheck, type TlsOptions, withConnect } from "./platform.ts";
 import { HandshakeError } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
 import { validateOptions } from "./validation.ts";
@@ -44,20 +44,16 @@ export function tlsPlatform(
   platform: ClientPlatform = runtimePlatform(),
 ): ClientPlatform {
   const check = new ClusterCheck(tls, cluster);
-  return {
-    now: () => platform.now(),
-    random: () => platform.random(),
-    after: (delayMs, run) => platform.after(delayMs, run),
-    expectMany: () => platform.expectMany?.(),
-    async connect(address, signal) {
-      try {
-        return await platform.connect(address, signal, check);
-      } catch (error) {
-        if (tls.isOptional !== true || !(error instanceof HandshakeError)) throw error;
-        return await platform.connect(address, signal);
-      }
-    },
-  };
+  const secured = withConnect(platform, async (address, signal) => {
+    try {
+      return await platform.connect(address, signal, check);
+    } catch (error) {
+      if (tls.isOptional !== true || !(error instanceof HandshakeError)) throw error;
+      return await platform.connect(address, signal);
+    }
+  });
+  // An attacker can force optional TLS back to cleartext.
+  return { ...secured, encrypted: tls.isOptional !== true };
 }
 
 export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {

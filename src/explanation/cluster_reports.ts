@@ -56,6 +56,8 @@ export interface Asking {
   readonly platform?: ClientPlatform;
   /** Who asks, for a cluster that wants to know. */
   readonly token?: string;
+  /** Allows sending the token without TLS. */
+  readonly insecure?: boolean;
 }
 
 /**

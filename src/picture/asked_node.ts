@@ -16,7 +16,7 @@ export interface NodeAnswer {
 }
 
 /** How nodes are asked: as whom, and by which means. */
-export type AskingOptions = Pick<DraftyClientOptions, "token"> & {
+export type AskingOptions = Pick<DraftyClientOptions, "token" | "insecure"> & {
   readonly platform: ClientPlatform;
 };
 
@@ -33,10 +33,16 @@ export class AskedNode {
   #silence: Silence = "silent";
   #rejection: Rejection | undefined;
 
-  constructor(target: Target, { platform, token }: AskingOptions) {
+  constructor(target: Target, { platform, token, insecure }: AskingOptions) {
     this.target = target;
     this.#platform = platform;
-    this.#client = new DraftyClient({ platform, token, servers: [target.address], timeoutMs: LIMIT_MS });
+    this.#client = new DraftyClient({
+      platform,
+      token,
+      insecure,
+      servers: [target.address],
+      timeoutMs: LIMIT_MS,
+    });
   }
 
   /** What it said last; undefined if that is too long ago. */

@@ -5,6 +5,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ByteWriter, NEWS } from "../../packraft/mod.ts";
 import {
+  ClientClosedError,
   connect,
   type DraftyStore,
   LeaseLostError,
@@ -37,7 +38,7 @@ function lockTest(
           return client;
         });
       } finally {
-        for (const client of clients) client.close();
+        for (const client of clients) await client.close();
       }
     },
   });
@@ -130,10 +131,11 @@ lockTest(
 );
 
 lockTest("when a holder dies the next one has the lock, and a greater token", async (cluster, client) => {
-  const [one, other] = [await client(), await client()];
+  await using one = await connect(cluster.addresses, { platform: new SocketTime() });
+  const other = await client();
   const lock = await one.lock("door", { ttlMs: 10_000 });
   const waiting = other.lock("door", { ttlMs: 60_000 });
-  one.close();
+  one.cluster.close(); // drops the connections without releasing the lock
   while (await other.database("drafty.locks").count() < 2) {
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
@@ -163,7 +165,7 @@ lockTest("who waits keeps his place while there is no leader", async (cluster, c
   void waiting.then((lock) => next = lock);
   while (next === undefined) await time.pass(100);
   assertEquals([next.token, next.isHeld], [place, true]);
-  other.close();
+  await other.close();
 });
 
 lockTest("a lock is waited for though no node remembers what happened", async (cluster, client) => {
@@ -344,4 +346,23 @@ lockTest("the database of the locks is not dropped: a lock would have two holder
   await using lock = await one.lock("door");
   await assertRejects(() => other.dropDatabase("drafty.locks"), RequestError, "the queues of all locks");
   assertEquals((await other.holder("door"))?.token, lock.token);
+});
+
+lockTest("disposing a database handle leaves its parent and the parent's locks intact", async (_, client) => {
+  const parent = await client();
+  const lock = await parent.lock("door");
+  await parent.database("orders")[Symbol.asyncDispose]();
+  await parent.database().close();
+  assertEquals([lock.isHeld, (await parent.holder("door"))?.token], [true, lock.token]);
+});
+
+lockTest("close() fails calls immediately and resolves when all locks are released", async (_, client) => {
+  const [one, other] = [await client(), await client()];
+  const [held, releasing] = [await one.lock("door"), await one.database().lock("window")];
+  void releasing.release();
+  void one.close();
+  assert(held.signal.aborted);
+  await assertRejects(() => one.put("a", "x"), ClientClosedError);
+  await one.close();
+  assertEquals(await other.database("drafty.locks").count(), 0);
 });

@@ -8,10 +8,10 @@ import {
   DraftyClient,
   RequestError,
   type ServerAddress,
-  UnauthenticatedError,
+  tlsPlatform,
 } from "../../src/client/mod.ts";
 import { member, report, voters } from "../explanation/node_reports.ts";
-import { errorResponse, FakeServer, type Handler } from "./fake_server.ts";
+import { errorResponse, FakeServer, type Handler, type Reply } from "./fake_server.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
@@ -67,9 +67,10 @@ Deno.test({
     const follower = all.serve(({ type }) =>
       type === "ExplainRequest" ? explanationWith() : stranger.redirectTo()
     );
-    using client = clientOf("secret", follower);
-    const error = await assertRejects(() => client.get("a"), UnauthenticatedError);
-    assertEquals([stranger.connectionCount, error.message.includes("secret")], [0, false]);
+    const leader = all.serve(() => FOUND_NOTHING);
+    using client = clientOf("secret", follower, leader);
+    await client.get("a");
+    assertEquals(stranger.connectionCount, 0);
   },
 });
 
@@ -96,4 +97,60 @@ Deno.test("what is no token is refused, and not shown", () => {
     const wanted = "give 1 to 512 of plain ASCII, without spaces";
     assertEquals(message, `token has ${token.length} characters; ${wanted}`);
   }
+});
+
+Deno.test({
+  name: "a redirect whose target cannot be confirmed as a member is retried",
+  ignore: !isAllowed,
+  async fn() {
+    await using all = new Servers();
+    const leader = all.serve(() => FOUND_NOTHING);
+    const failures: Reply[] = [
+      "close",
+      errorResponse("shuttingDown"),
+      errorResponse("busy"),
+      explanationWith(),
+    ];
+    const follower = all.serve(({ type }) =>
+      type === "ExplainRequest" ? failures.shift() ?? explanationWith(leader.address) : leader.redirectTo()
+    );
+    using client = clientOf("secret", follower);
+    await client.get("a", { timeoutMs: 60_000 });
+    assertEquals(failures, []);
+  },
+});
+
+Deno.test("a token for a non-loopback host requires mandatory TLS or insecure", () => {
+  const create = (host: string, options = {}) =>
+    new DraftyClient({ servers: [{ host, port: 1 }], token: "secret", ...options }).close();
+  const tls = { ca: "-----BEGIN CERTIFICATE-----" };
+  for (const host of ["localhost", "127.0.0.1", "127.255.3.40", "::1", "::ffff:127.0.0.1"]) create(host);
+  for (
+    const host of ["192.0.2.1", "db1", "127.0.0.1.example", "127.0.0.256", "my-localhost", "2001:db8::1"]
+  ) {
+    for (const options of [{}, { insecure: false }, { tls: { ...tls, isOptional: true } }]) {
+      assertEquals(assertThrows(() => create(host, options), RequestError).reason, "cleartextToken");
+    }
+    for (
+      const options of [{ insecure: true }, { tls }, { platform: tlsPlatform(tls) }, { token: undefined }]
+    ) {
+      create(host, options);
+    }
+  }
+});
+
+Deno.test({
+  name: "a redirect does not take a cleartext token beyond loopback",
+  ignore: !isAllowed,
+  async fn() {
+    await using all = new Servers();
+    const host = "192.0.2.1";
+    const follower = all.serve(({ type }) =>
+      type === "ExplainRequest"
+        ? explanationWith({ host, port: 1 })
+        : { type: "RedirectResponse", leader: 1, host, clientPort: 1 }
+    );
+    using client = clientOf("secret", follower);
+    assertEquals((await assertRejects(() => client.get("a"), RequestError)).reason, "cleartextToken");
+  },
 });

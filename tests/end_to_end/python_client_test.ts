@@ -39,7 +39,7 @@ testOnProcesses(
   "the Python client tells in a line what is wrong on its command line, or in the cluster",
   async () => {
     const [refusing = 0] = freePorts("127.0.0.1", 1);
-    const usage = "usage: drafty.py HOST:PORT put KEY VALUE | get KEY | delete KEY\n";
+    const usage = "usage: drafty.py [--insecure] HOST:PORT put KEY VALUE | get KEY | delete KEY\n";
     const path = fileURLToPath(new URL("examples/python/drafty.py", ROOT));
     for (
       const [line, expected] of [["", usage], ["127.0.0.1 get k", usage], ["a:1 get", usage], [
@@ -55,6 +55,11 @@ testOnProcesses(
     const { code, stderr } = await new Deno.Command("python3", { args }).output();
     assertEquals(code, 1);
     assertMatch(new TextDecoder().decode(stderr), /^not done: .*refused\n$/);
+    const withToken = await new Deno.Command("python3", {
+      args: ["-B", path, "192.0.2.1:1", "get", "k"],
+      env: { DRAFTY_TOKEN: "secret" },
+    }).output();
+    assertMatch(new TextDecoder().decode(withToken.stderr), /^not done: .*--insecure\n$/);
   },
   problem,
 );

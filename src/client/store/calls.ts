@@ -73,13 +73,19 @@ export interface Told {
  */
 const NO_PUT = 0;
 
+/** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
+const REVOKE_TIMEOUT_MS = 3_000;
+
 /** The commands and questions of the store. A `DraftyStore` uses them. */
 export class StoreCalls {
   /** The client that sends them. */
   readonly client: DraftyClient;
   /** Time and chance. */
   readonly platform: ClientPlatform;
+  /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
+  readonly lockLeases: Set<number> = new Set();
   readonly #closing = new AbortController();
+  #releasing: Promise<void> | undefined;
 
   /** `platform` must be that of the client. */
   constructor(client: DraftyClient, platform: ClientPlatform) {
@@ -97,10 +103,31 @@ export class StoreCalls {
     return this.#closing.signal;
   }
 
-  /** Closes the client. */
-  close(): void {
+  /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
+  close(): Promise<void> {
+    // The revocations are sent asynchronously, so lock holders see the abort first.
+    this.#releasing ??= this.#releaseLocks();
     this.#closing.abort(clientClosed());
     this.client.close();
+    return this.#releasing;
+  }
+
+  /** Revokes a lease on a best-effort basis. Never rejects. */
+  async revokeLease(lease: number): Promise<void> {
+    try {
+      await this.command("endLease", { lease }, { timeoutMs: REVOKE_TIMEOUT_MS });
+    } catch {
+      // The lease will expire.
+    }
+    this.lockLeases.delete(lease);
+  }
+
+  /** Uses a second client: keeping this one open would let it retry pending writes after their lock is released. */
+  async #releaseLocks(): Promise<void> {
+    if (this.lockLeases.size === 0) return;
+    const calls = new StoreCalls(this.client.clone(), this.platform);
+    await Promise.all([...this.lockLeases].map((lease) => calls.revokeLease(lease)));
+    await calls.close();
   }
 
   /** Carries out an atomic operation once. */

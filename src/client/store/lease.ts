@@ -29,11 +29,6 @@ const RENEWALS = 3;
  * late.
  */
 const TRUSTED_PART = 0.85;
-/**
- * To end a lease is a courtesy, so this does not take long: without it, the lease ends by itself. But it is enough to
- * ask another node if the leader has fallen silent.
- */
-const END_TIMEOUT_MS = 3_000;
 
 /** A lease that this program holds. */
 export class Lease implements AsyncDisposable {
@@ -120,11 +115,7 @@ export class Lease implements AsyncDisposable {
   async #end(): Promise<void> {
     this.#cancelAlarm();
     this.#over.abort();
-    try {
-      await this.#calls.command("endLease", { lease: this.id }, { timeoutMs: END_TIMEOUT_MS });
-    } catch {
-      // The cluster is unreachable, or has ended the lease already.
-    }
+    await this.#calls.revokeLease(this.id);
   }
 
   /** The pauses count from each request, as the trust does. Else one slow answer would leave no time to renew. */
@@ -165,6 +156,7 @@ export class Lease implements AsyncDisposable {
   }
 
   #lose(why: string): void {
+    this.#calls.lockLeases.delete(this.id);
     this.#cancelAlarm();
     this.#over.abort();
     this.#lost.abort(new LeaseLostError(`the lease is lost, and what it held may be another's: ${why}`));

@@ -184,6 +184,7 @@ export class Locks {
     // This lease only keeps a place in the queue so far, so the cluster alone decides whether it lasts: nobody loses a
     // place because of an election.
     const lease = await Lease.grant(this.#calls, options, false);
+    this.#calls.lockLeases.add(lease.id);
     let isHeld = false;
     try {
       const place = await new AtomicOperation(this.#calls, LOCK_SPACE)

@@ -157,7 +157,11 @@ export class ClusterStore implements ConnectStore {
 
   #newCalls(): StoreCalls {
     const options = { servers: [this.#node], readFrom: "any", timeoutMs: PATIENCE_MS } as const;
-    const more = { platform: this.#platform, ...(this.#token === undefined ? {} : { token: this.#token }) };
+    const more = {
+      platform: this.#platform,
+      token: this.#token,
+      insecure: true, // the node's configuration decides whether traffic between members uses TLS
+    };
     return new StoreCalls(new DraftyClient({ ...options, ...more }), this.#platform);
   }
 }

@@ -30,6 +30,7 @@ export function clientFor({ request }: Visit, { self, platform }: Way, server = 
     timeoutMs: TIMEOUT_MS,
     readFrom: "any",
     platform,
+    insecure: true, // the node's configuration decides whether traffic between members uses TLS
     ...(token === undefined ? {} : { token }),
   });
 }

@@ -51,6 +51,7 @@ export class Watchers {
     return new ClusterWatcher({
       targets: [this.#self],
       platform: this.#platform,
+      insecure: true, // the node's configuration decides whether traffic between members uses TLS
       wallNow: Date.now,
       advise: this.#advise,
       ...(token === "" ? {} : { token }),
