@@ -17,7 +17,7 @@ import type { Arguments } from "./arguments.ts";
 import { onDirectory } from "./data_directory_argument.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import { jsonFrom, jsonOf } from "./json.ts";
-import { jsonText, lineOf, printable, sizeOf } from "./render.ts";
+import { jsonText, lineOf, sizeOf } from "./render.ts";
 import { showReading } from "./shown_reading.ts";
 
 type RecordContent = Extract<InspectedRecord, { kind: "record" }>["content"];
@@ -45,7 +45,7 @@ export const runLog = onDirectory("log", (path, given, io) => {
   const lines = given.flags.has("json") ? jsonLines(inspection, range) : textLines(inspection, range);
   let waiting: string[] = [];
   for (const line of lines) {
-    waiting.push(printable(line));
+    waiting.push(line);
     if (waiting.length < LINES_AT_ONCE) continue;
     io.out(waiting.join("\n") + "\n");
     waiting = [];

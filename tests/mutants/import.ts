@@ -51,10 +51,10 @@ export default [
     test: "tests/cli/terminal_escapes_test.ts",
   },
   {
-    name: "drafty log prints raw database names",
+    name: "drafty log --json prints C1 control characters",
     file: "src/cli/log_command.ts",
-    find: "printable(line)",
-    replace: "line",
+    find: "yield jsonText(",
+    replace: "yield JSON.stringify(",
     test: "tests/cli/terminal_escapes_test.ts",
   },
 ] satisfies SourceMutant[];
