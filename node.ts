@@ -16,7 +16,14 @@ export * from "./src/config/mod.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/explanation/advice.ts";
 export { type JoiningClient, type ServingOptions, startNode } from "./src/gateways/mod.ts";
-export type { CommandPlace, EntryPlace, LoggedTime, StateMachine, Subscription } from "./src/machine/mod.ts";
+export type {
+  CommandPlace,
+  EntryPlace,
+  LoggedTime,
+  Principal,
+  StateMachine,
+  Subscription,
+} from "./src/machine/mod.ts";
 export type {
   ElsewhereNotice,
   LocalConnection,

@@ -17,6 +17,8 @@ export const MAX_USER_KEY_BYTES: number = MAX_KEY_BYTES - 22;
 export const MAX_VALUE_BYTES = 1024 * 1024;
 /** The longest command of a state machine: a put of the longest key and value fits, and an atomic of several. */
 export const MAX_COMMAND_BYTES = 2 * 1024 * 1024;
+/** The longest name of an identity (a token or client certificate). Each logged command carries one. */
+export const MAX_IDENTITY_NAME_BYTES = 64;
 /** The longest payload of a log entry: a command, and what surrounds it. */
 export const MAX_ENTRY_DATA_BYTES: number = MAX_COMMAND_BYTES + 128;
 /** The longest headers of a log entry. Headers must not burst a message that is full of entries. */

@@ -217,7 +217,9 @@ export type AtomicResult = {
     | "tooManyPairs"
     | "tooManyRanges"
     | "tooManySpaces"
-    | "tooManyLeases";
+    | "tooManyLeases"
+    /** The lease belongs to another identity. */
+    | "notLeaseOwner";
   /** The mutation that was refused, from 0. */
   readonly mutation: number;
   /** How many existing pairs are gone. */
@@ -248,6 +250,7 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "tooManyRanges",
     "tooManySpaces",
     "tooManyLeases",
+    "notLeaseOwner",
   ),
   mutation: varint,
   deletedCount: varint,

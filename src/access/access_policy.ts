@@ -8,8 +8,8 @@
  */
 import { type ClientRequest, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
 import { tupleIn } from "../encodings/mod.ts";
-import type { Identity, Scope } from "./identity.ts";
-import { type Lack, lackFor, MAX_LEASED_KEYS, type PairsOfLease } from "./request_rights.ts";
+import { haveSameRights, type Identity, type Scope } from "./identity.ts";
+import { type Lack, lackFor } from "./request_rights.ts";
 
 /** What a caller shows to prove its identity. */
 export interface Credentials {
@@ -75,17 +75,16 @@ export class AccessPolicy {
   /**
    * Why this identity may not do this; undefined if it may.
    *
-   * @param pairsOfLease gives what goes with a lease. Undefined where another state machine has no keys: there a token
-   * that is limited to some keys is not enough for its commands and questions
+   * @param isKeyValueStore false for a custom state machine, whose commands and queries need a token without scopes
    */
   refusalOf(
     identity: Identity | undefined,
     request: ClientRequest,
-    pairsOfLease?: PairsOfLease,
+    isKeyValueStore = false,
   ): AccessRefusal | undefined {
     if (identity === undefined) return UNAUTHENTICATED;
     if (identity.role === "admin") return undefined;
-    const lack = lackFor(identity, request, pairsOfLease);
+    const lack = lackFor(identity, request, isKeyValueStore);
     return lack === undefined ? undefined : forbidden(identity, lack);
   }
 
@@ -133,9 +132,6 @@ function textOfLack({ role, scopes }: Identity, lack: Lack): string {
       return `has the role ${role}, and this needs ${lack.needed}`;
     case "scope":
       return `may only use ${scopes === "everywhere" ? "everything" : textOfAll(scopes)}`;
-    case "smallerLeases":
-      return `is limited to some keys, so the leases of one request may have ${MAX_LEASED_KEYS} keys, ` +
-        "and these have more; use fewer or smaller leases";
   }
 }
 
@@ -168,10 +164,5 @@ function textOf({ space, prefix }: Scope): string {
 }
 
 function areEqual(a: Grant, b: Grant): boolean {
-  return textOfGrant(a) === textOfGrant(b);
-}
-
-function textOfGrant({ name, role, scopes, tokenHash }: Grant): string {
-  const where = scopes === "everywhere" ? scopes : scopes.map(({ space, prefix }) => [space, prefix.toHex()]);
-  return JSON.stringify([name, role, where, tokenHash?.toHex()]);
+  return a.name === b.name && a.tokenHash?.toHex() === b.tokenHash?.toHex() && haveSameRights(a, b);
 }

@@ -43,6 +43,15 @@ export function hasRole({ role }: Identity, wanted: Role): boolean {
   return RANKS[role] >= RANKS[wanted];
 }
 
+export function haveSameRights(a: Identity, b: Identity): boolean {
+  return a.role === b.role && serializeScopes(a) === serializeScopes(b);
+}
+
+function serializeScopes({ scopes }: Identity): string {
+  if (scopes === "everywhere") return scopes;
+  return JSON.stringify(scopes.map(({ space, prefix }) => [space, prefix.toHex()]));
+}
+
 /** Whether the scopes of an identity hold this key. */
 export function holdsKey({ scopes }: Identity, space: string, key: Uint8Array): boolean {
   if (scopes === "everywhere") return true;
@@ -90,7 +99,7 @@ function prefixIn({ space, prefix }: Scope, wanted: string): Uint8Array | undefi
   return lockPrefixes.get(prefix);
 }
 
-/** Made once: a renewal asks for them with each key of its lease. */
+/** Cached, because a request needs them for each of its keys. */
 const lockPrefixes = new WeakMap<Uint8Array, Uint8Array>();
 
 const TEXT = 0x02, ESCAPED = 0xff;

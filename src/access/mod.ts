@@ -15,5 +15,4 @@ export {
   type Sha256,
 } from "./access_policy.ts";
 export { endOfScope, hasRole, type Identity, type Role, ROLES, type Scope } from "./identity.ts";
-export type { PairsOfLease } from "./request_rights.ts";
 export { parseTokenFile, type ScopeText, tokenText } from "./token_file.ts";

@@ -46,70 +46,24 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   ConsoleRequest: "admin",
 };
 
-/**
- * Why a request is refused: the role is too low, some of its keys are in no scope of the identity, or its leases have
- * too many keys to tell.
- */
+/** Why a request is rejected: the role is too low, or a key is outside the identity's scopes. */
 export type Lack =
   | { readonly lacks: "role"; readonly needed: Role }
-  | { readonly lacks: "scope" }
-  | { readonly lacks: "smallerLeases" };
-
-/** A key that goes when a lease ends. */
-export interface LeasedKey {
-  readonly space: string;
-  readonly key: Uint8Array;
-}
-
-/** Gives all that goes with a lease. */
-export type PairsOfLease = (lease: number) => Iterable<LeasedKey>;
-
-/** Checking more keys than this for one request would keep others waiting. */
-export const MAX_LEASED_KEYS = 10_000;
+  | { readonly lacks: "scope" };
 
 /** What an identity lacks for a request; undefined if it may do it. */
 export function lackFor(
   identity: Identity,
   request: ClientRequest,
-  pairsOfLease: PairsOfLease | undefined,
+  isKeyValueStore: boolean,
 ): Lack | undefined {
-  const needed = pairsOfLease !== undefined && advancesVersion(request) ? "admin" : ROLE_FOR[request.type];
+  const needed = isKeyValueStore && advancesVersion(request) ? "admin" : ROLE_FOR[request.type];
   if (!hasRole(identity, needed)) return { lacks: "role", needed };
   if (identity.scopes === "everywhere") return undefined;
-  const leases = pairsOfLease && new LeaseCheck(identity, pairsOfLease);
-  if (holdsAllOf(identity, request, leases)) return undefined;
-  return { lacks: leases?.hasGivenUp === true ? "smallerLeases" : "scope" };
+  return holdsAllOf(identity, request, isKeyValueStore) ? undefined : { lacks: "scope" };
 }
 
-/**
- * Checks the leases of one request. The number of a lease can be guessed. So an identity that is limited to scopes may
- * use one only if nothing else goes with it: ending it would remove what others have set.
- */
-class LeaseCheck {
-  readonly #identity: Identity;
-  readonly #pairsOfLease: PairsOfLease;
-  #keyCount = 0;
-
-  constructor(identity: Identity, pairsOfLease: PairsOfLease) {
-    this.#identity = identity;
-    this.#pairsOfLease = pairsOfLease;
-  }
-
-  get hasGivenUp(): boolean {
-    return this.#keyCount > MAX_LEASED_KEYS;
-  }
-
-  holds(lease: number): boolean {
-    for (const { space, key } of this.#pairsOfLease(lease)) {
-      this.#keyCount++;
-      if (this.hasGivenUp || !holdsKey(this.#identity, space, key)) return false;
-    }
-    return true;
-  }
-}
-
-/** @param leases undefined if the cluster replicates something else than keys */
-function holdsAllOf(identity: Identity, request: ClientRequest, leases: LeaseCheck | undefined): boolean {
+function holdsAllOf(identity: Identity, request: ClientRequest, isKeyValueStore: boolean): boolean {
   switch (request.type) {
     case "GetRequest":
     case "PutRequest":
@@ -120,16 +74,16 @@ function holdsAllOf(identity: Identity, request: ClientRequest, leases: LeaseChe
     case "DataRequest":
       return holdsRange(identity, "", ALL_KEYS);
     case "SubmitRequest":
-      return leases !== undefined && holdsCommand(identity, request.command, leases);
+      return isKeyValueStore && holdsCommand(identity, request.command);
     case "QueryRequest":
     case "SubscribeRequest":
-      return leases !== undefined && holdsQuestion(identity, request.question);
+      return isKeyValueStore && holdsQuestion(identity, request.question);
     default:
       return true;
   }
 }
 
-function holdsCommand(identity: Identity, command: Uint8Array, leases: LeaseCheck): boolean {
+function holdsCommand(identity: Identity, command: Uint8Array): boolean {
   const reader = new ByteReader(command);
   if (command[0] !== 0) return holdsKey(identity, "", readOrNothing(reader, KEY) ?? NOTHING);
   reader.u8();
@@ -140,7 +94,7 @@ function holdsCommand(identity: Identity, command: Uint8Array, leases: LeaseChec
       return holds(
         reader,
         STORE_COMMANDS.atomic.schema,
-        (atomic) => holdsAtomic(identity, atomic, leases),
+        (atomic) => holdsAtomic(identity, atomic),
       );
     case STORE_COMMANDS.deleteSome.number: {
       const { schema } = STORE_COMMANDS.deleteSome;
@@ -150,13 +104,11 @@ function holdsCommand(identity: Identity, command: Uint8Array, leases: LeaseChec
       const { schema } = STORE_COMMANDS.dropSpace;
       return holds(reader, schema, ({ space }) => holdsRange(identity, space, ALL_KEYS));
     }
+    // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
-      return true;
     case STORE_COMMANDS.renewLease.number:
-    case STORE_COMMANDS.endLease.number: {
-      const { schema } = STORE_COMMANDS.endLease;
-      return holds(reader, schema, ({ lease }) => leases.holds(lease));
-    }
+    case STORE_COMMANDS.endLease.number:
+      return true;
     default:
       return false;
   }
@@ -183,21 +135,17 @@ function holdsQuestion(identity: Identity, question: Uint8Array): boolean {
   }
 }
 
-/** Whether the scopes of an identity hold every key that an atomic checks or changes, and what its leases hold. */
+/** Whether the scopes of an identity hold every key that an atomic checks or changes. */
 function holdsAtomic(
   identity: Identity,
   { space, checks, mutations }: Atomic,
-  leases: LeaseCheck,
 ): boolean {
-  const named = new Set(mutations.map(({ lease }) => lease));
-  named.delete(0);
   return checks.every(({ key }) => holdsKey(identity, space, key)) &&
     mutations.every(({ kind, key, before }) =>
       kind === "deleteRange"
         ? holdsRange(identity, space, { from: key, before })
         : holdsKey(identity, space, key)
-    ) &&
-    [...named].every((lease) => leases.holds(lease));
+    );
 }
 
 function holdsRead(identity: Identity, { space, ranges }: Pick<Read, "space"> & Ranges): boolean {

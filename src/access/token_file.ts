@@ -12,20 +12,20 @@
  * Without `scopes` a token is for everything. A scope without `space` means the plain keys. Without `sha256`, only a
  * client certificate with the same name will do. Older files say `places` for `scopes`, and still work.
  *
+ * The name is the identity that owns leases and sessions. During rotation, several tokens share a name and its rights.
+ *
  * A token has 256 random bits, so a plain SHA-256 protects it: no one can try so many. Slow hashes are for passwords,
  * which people choose, and would cost a node a tenth of a second for each connection.
  *
  * @module
  */
-import { MAX_KEY_BYTES, MAX_SPACE_NAME_BYTES } from "../../packraft/mod.ts";
+import { MAX_IDENTITY_NAME_BYTES, MAX_KEY_BYTES, MAX_SPACE_NAME_BYTES } from "../../packraft/mod.ts";
 import type { Table } from "../config/fields.ts";
 import { tomlRoot } from "../config/toml_root.ts";
 import { encodeTupleKey, type KeyPart } from "../encodings/mod.ts";
 import type { Grant } from "./access_policy.ts";
-import { ROLES, type Scope } from "./identity.ts";
+import { haveSameRights, ROLES, type Scope } from "./identity.ts";
 
-/** The longest name of a token. */
-export const MAX_TOKEN_NAME_BYTES = 64;
 /** All hashes are looked at for each connection. */
 export const MAX_TOKENS = 1_000;
 
@@ -48,11 +48,16 @@ export function parseTokenFile(text: string, source: string): Grant[] {
   if (tables.length > MAX_TOKENS) {
     throw root.wrong("tokens", `has ${tables.length} tables; give at most ${MAX_TOKENS}`, tables.length);
   }
-  const names = new Set<string>();
+  const byName = new Map<string, Grant>();
   return tables.map((table) => {
     const grant = grantOf(table);
-    if (names.has(grant.name)) throw table.wrong("name", "is the name of two tokens; give each its own");
-    names.add(grant.name);
+    if (!haveSameRights(grant, byName.get(grant.name) ?? grant)) {
+      throw table.wrong(
+        "name",
+        "is used by two tokens with different rights; use the same role and scopes, or another name",
+      );
+    }
+    byName.set(grant.name, grant);
     return grant;
   });
 }
@@ -85,7 +90,7 @@ function grantOf(table: Table): Grant {
     throw table.wrong(field, "limits an admin, who may do everything; leave it out, or give another role");
   }
   return {
-    name: table.text("name", MAX_TOKEN_NAME_BYTES),
+    name: table.text("name", MAX_IDENTITY_NAME_BYTES),
     role,
     scopes: table.has(field) ? table.tables(field).map(scopeOf) : "everywhere",
     tokenHash: table.has("sha256") ? hashOf(table) : undefined,

@@ -10,10 +10,11 @@ export const ACCESS_COMMANDS: readonly Command[] = [
   {
     name: "token",
     summary: "say who may do what: make, list and remove the tokens of a cluster",
-    parameters: ["add|list|remove", "[NAME]"],
+    parameters: ["add|list|rotate|remove", "[NAME]"],
     usage: [
       "token add NAME --role read|write|admin [--space DATABASE | --native] [--prefix P]",
       "token list",
+      "token rotate NAME [--retire]",
       "token remove NAME",
     ],
     options: [
@@ -27,6 +28,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
         summary: `only for keys that begin so: plain ones with text, those of a database with '["users"]'`,
       },
       { name: "certificate", summary: "make no token: only a client certificate with this name will do" },
+      { name: "retire", summary: "finish a rotation: keep only the newest token with this name" },
       { name: "json", summary: "print one JSON value" },
     ],
     details:
@@ -34,6 +36,9 @@ export const ACCESS_COMMANDS: readonly Command[] = [
 file if there is none, and tells cluster.toml of it. The file has hashes: the token itself is shown once, by add, on
 standard output. Copy the file to the other nodes. They read it again when it changes; what was begun with a token that
 is gone ends.
+
+Leases and sessions belong to the name. rotate prints a new token with the same name and rights; the previous one
+stays valid until rotate --retire.
 
 Programs have their token in DRAFTY_TOKEN, or in a file that DRAFTY_TOKEN_FILE or --token-file names.
 

@@ -234,13 +234,20 @@ function jsonOfEntry(entry: Entry, machine: string): Readonly<Record<string, unk
   }
   const write = writeOf(entry, machine);
   if (write === undefined) return { entry: "unknown", data: { hex: entry.data.toHex() } };
-  const { kind, key, value, clientId, sequence, answeredUpTo } = write;
+  const { kind, key, value, clientId, sequence, answeredUpTo, principal } = write;
   const what = {
     put: () => ({ key: jsonOf(key), value: jsonOf(value) }),
     delete: () => ({ key: jsonOf(key) }),
     command: () => ({ command: jsonOf(value) }),
   }[kind]();
-  return { entry: kind, ...what, client: clientId.toHex(), sequence, answeredUpTo };
+  return {
+    entry: kind,
+    ...what,
+    client: clientId.toHex(),
+    sequence,
+    answeredUpTo,
+    ...(principal && { identity: principal.name }),
+  };
 }
 
 // ---------------------------------------------------------------------------------------------- both
@@ -280,13 +287,13 @@ type Write = Omit<ReturnType<typeof decodeCommand>, "kind"> & { readonly kind: "
 function writeOf(entry: Entry, machine: string): Write | undefined {
   if (entry.kind !== "command") return undefined;
   return asFarAsReadable(() => {
-    const { clientId, sequence, answeredUpTo, command } = new LoggedCommand(entry);
+    const { clientId, sequence, answeredUpTo, principal, command } = new LoggedCommand(entry);
     const isOfStore = machine === KEY_VALUE_NAME;
     if (isOfStore && isSingleWrite(command)) return decodeCommand(entry.data);
     const text = isOfStore ? textOfCommand(command, cut) : undefined;
     if (isOfStore && text === undefined) return undefined;
     const value = text === undefined ? command : new TextEncoder().encode(text);
-    return { kind: "command", clientId, sequence, answeredUpTo, key: new Uint8Array(), value };
+    return { kind: "command", clientId, sequence, answeredUpTo, principal, key: new Uint8Array(), value };
   });
 }
 

@@ -30,17 +30,23 @@ const SILENCE_MS = 1_000;
 
 export async function runToken(given: Arguments, io: CliIo): Promise<number> {
   const [action, name, ...more] = given.positionals;
+  if (given.flags.has("retire") && action !== "rotate") {
+    throw new UsageError("--retire applies only to drafty token rotate NAME");
+  }
   if (action === "list" && name === undefined) return list(given, io);
-  if (name !== undefined && more.length === 0 && (action === "add" || action === "remove")) {
+  if (
+    name !== undefined && more.length === 0 &&
+    (action === "add" || action === "rotate" || action === "remove")
+  ) {
     // The configuration is read again under the lock: the command before may have named the file in it.
     using _lock = await lockedFolderOf(pathOf(loadClusterConfig(given.values.get("config")), given), io);
-    return action === "add" ? await add(name, given, io) : remove(name, given, io);
+    return await { add, rotate, remove }[action](name, given, io);
   }
   throw new UsageError(
     `"${
       ["token", ...given.positionals].join(" ")
     }" is not understood; give drafty token add NAME --role ROLE, ` +
-      "drafty token list, or drafty token remove NAME",
+      "drafty token list, drafty token rotate NAME, or drafty token remove NAME",
   );
 }
 
@@ -54,7 +60,10 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
   }
   const file = new TokenFile(given);
   if (file.grants.some((grant) => grant.name === name)) {
-    throw new CommandError("nameInUse", `there is a token ${name} already; for a new one, remove it first`);
+    throw new CommandError(
+      "nameInUse",
+      `there is a token ${name} already; to replace it, use drafty token rotate`,
+    );
   }
   const token = given.flags.has("certificate") ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
@@ -96,25 +105,63 @@ function list(given: Arguments, io: CliIo): number {
   return EXIT_CODES.done;
 }
 
-function remove(name: string, given: Arguments, io: CliIo): number {
-  requireNoToken(name, "its name; drafty token list shows the names");
+/** Adds a token with the same name and rights, so that clients can switch to it and keep their leases and sessions. */
+async function rotate(name: string, given: Arguments, io: CliIo): Promise<number> {
+  const option = ["role", "space", "prefix", "native", "certificate"]
+    .find((option) => given.values.has(option) || given.flags.has(option));
+  if (option !== undefined) throw new UsageError(`token rotate keeps the token's rights; omit --${option}`);
+  if (given.flags.has("retire")) return remove(name, given, io);
   const file = new TokenFile(given);
-  const blocks = file.text.split(/^(?=\s*\[\[\s*tokens\s*\]\])/m);
-  const tokensIn = (block = "") => parseTokenFile(block, file.path);
-  const at = blocks.findIndex((block) => tokensIn(block).some((grant) => grant.name === name));
-  if (at < 0) {
-    const known = file.grants.map((grant) => grant.name).join(", ") || "none";
-    throw new CommandError("noSuchName", `there is no token ${name}; there are: ${known}`);
+  const { blocks, indexes } = findBlocks(file, name);
+  const newest = blocks[indexes.at(-1) ?? 0] ?? "";
+  const oldHash = parseTokenFile(newest, file.path)[0]?.tokenHash;
+  if (oldHash === undefined) {
+    throw new CommandError("noSuchName", `${name} has only a certificate; renew it with drafty cert client`);
   }
-  if (tokensIn(blocks[at]).length > 1) {
+  const token = newToken();
+  const copy = newest.replace(/^\s*#.*\n?/gm, "").replaceAll(oldHash.toHex(), (await sha256(token)).toHex());
+  file.write(`${file.text.trimEnd()}\n\n${copy.trim()}\n`);
+  io.out(given.flags.has("json") ? jsonLine({ name, token, file: file.path }) : `${token}\n`);
+  io.err(`the previous token stays valid; once no client uses it, repeat this command with --retire\n`);
+  return EXIT_CODES.done;
+}
+
+/** Removes every token with this name or, for `rotate --retire`, all but the newest. */
+function remove(name: string, given: Arguments, io: CliIo): number {
+  const file = new TokenFile(given);
+  const { blocks, indexes } = findBlocks(file, name);
+  const keepsNewest = given.flags.has("retire");
+  if (keepsNewest) indexes.pop();
+  if (indexes.length === 0) {
     throw new CommandError(
-      "badConfiguration",
-      `${file.path} has no [[tokens]] for ${name} alone, and others would go with it; remove it there by hand`,
+      "noSuchName",
+      `${name} has no previous token to retire; rotate it without --retire first`,
     );
   }
-  file.write(blocks.with(at, commentsAtEndOf(blocks[at] ?? "")).join("").replace(/\n{3,}/g, "\n\n"));
-  io.out(given.flags.has("json") ? jsonLine({ ok: true, name }) : `removed ${name}\n`);
+  const kept = blocks.map((block, at) => indexes.includes(at) ? commentsAtEndOf(block) : block);
+  file.write(kept.join("").replace(/\n{3,}/g, "\n\n"));
+  const text = keepsNewest ? `retired the previous tokens of ${name}\n` : `removed ${name}\n`;
+  io.out(given.flags.has("json") ? jsonLine({ ok: true, name }) : text);
   return EXIT_CODES.done;
+}
+
+/** Splits the file at each `[[tokens]]`, and finds the blocks with this name, oldest first. */
+function findBlocks(file: TokenFile, name: string): { blocks: string[]; indexes: number[] } {
+  requireNoToken(name, "its name; drafty token list shows the names");
+  const blocks = file.text.split(/^(?=\s*\[\[\s*tokens\s*\]\])/m);
+  const tokensIn = (at: number) => parseTokenFile(blocks[at] ?? "", file.path);
+  const indexes = [...blocks.keys()].filter((at) => tokensIn(at).some((grant) => grant.name === name));
+  if (indexes.length === 0) {
+    const known = [...new Set(file.grants.map((grant) => grant.name))].join(", ") || "none";
+    throw new CommandError("noSuchName", `there is no token ${name}; there are: ${known}`);
+  }
+  if (indexes.some((at) => tokensIn(at).length > 1)) {
+    throw new CommandError(
+      "badConfiguration",
+      `${file.path} has no [[tokens]] for ${name} alone, and others would be affected; edit the file by hand`,
+    );
+  }
+  return { blocks, indexes };
 }
 
 /** The comments behind a token: they are about the next one. */

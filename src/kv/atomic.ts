@@ -65,6 +65,8 @@ export class AtomicPlan {
   readonly #pairs: PairStore | undefined;
   readonly #leases: Leases;
   readonly #now: Moment;
+  /** The identity that submitted the operation. */
+  readonly #owner: string;
   readonly #steps: Step[] = [];
   /** The last step for each key. Only needed if there are several steps. */
   readonly #stepOf: KeyMap<number> | undefined;
@@ -72,7 +74,13 @@ export class AtomicPlan {
   readonly #deleted: { readonly part: Part; readonly at: number }[] = [];
   #deletedPairs = 0;
 
-  constructor({ mutations }: Atomic, pairs: PairStore | undefined, { leases, now, hashSeed }: KeyValueState) {
+  constructor(
+    { mutations }: Atomic,
+    pairs: PairStore | undefined,
+    { leases, now, hashSeed }: KeyValueState,
+    owner: string,
+  ) {
+    this.#owner = owner;
     this.#pairs = pairs;
     this.#leases = leases;
     this.#now = now;
@@ -199,6 +207,8 @@ export class AtomicPlan {
     if (id === 0) return undefined;
     const lease = this.#leases.get(id);
     if (lease === undefined || lease.isOver(this.#now)) return "noSuchLease";
+    // No exception for admins: the lease's owner could then delete a key outside its scopes by revoking the lease.
+    if (lease.owner !== this.#owner) return "notLeaseOwner";
     return { kind: LEASE, atMs: 0, lease };
   }
 }

@@ -20,7 +20,7 @@ import {
   PackraftError,
   VALUE,
 } from "../../packraft/mod.ts";
-import { LoggedCommand, type SessionFields } from "../machine/mod.ts";
+import { LoggedCommand, type Principal, type SessionFields, writeSession } from "../machine/mod.ts";
 import { keyLengthAt, startOfKey } from "./pair_records.ts";
 
 /** Stands where a put has the length of its key. */
@@ -36,7 +36,9 @@ export interface KeyValueCommand {
 }
 
 /** A write in the form of the log. */
-export interface Command extends SessionFields, KeyValueCommand {}
+export interface Command extends SessionFields, KeyValueCommand {
+  readonly principal?: Principal | undefined;
+}
 
 /** Appends a command to the writer. */
 export function writeCommand(writer: ByteWriter, { kind, key, value }: KeyValueCommand): void {
@@ -107,8 +109,8 @@ export function isSingleWrite(command: Uint8Array): boolean {
 
 /** Decodes the data of an entry. The result shares the memory of `data`. @throws PackraftError */
 export function decodeCommand(data: Uint8Array): Command {
-  const { clientId, sequence, answeredUpTo, command } = new LoggedCommand({ index: 0, data });
-  const session = { clientId, sequence, answeredUpTo };
+  const { clientId, sequence, answeredUpTo, principal, command } = new LoggedCommand({ index: 0, data });
+  const session = { clientId, sequence, answeredUpTo, ...(principal && { principal }) };
   const reader = new ByteReader(command);
   if (command[0] !== NO_PUT) {
     const put = { kind: "put", ...session, key: KEY.read(reader), value: VALUE.read(reader) } as const;
@@ -123,9 +125,7 @@ export function decodeCommand(data: Uint8Array): Command {
 /** Encodes the data of an entry. */
 export function encodeCommand(command: Command): Uint8Array {
   const writer = new ByteWriter();
-  writer.raw(command.clientId);
-  writer.varint(command.sequence);
-  writer.varint(command.answeredUpTo);
+  writeSession(writer, command, command.principal);
   writeCommand(writer, command);
   return writer.finish();
 }

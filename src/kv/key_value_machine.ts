@@ -30,10 +30,11 @@ import {
 import {
   type CommandPlace,
   type EntryPlace,
-  type LeasedKey,
   type LoggedTime,
   NO_RESULT,
+  ownerName,
   PAUSE,
+  type Principal,
   type StateMachine,
   type Subscription,
 } from "../machine/mod.ts";
@@ -129,7 +130,7 @@ export class KeyValueMachine implements StateMachine {
       return native.pairs.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
     }
     try {
-      return this.#applyOther(command, this.#state.now);
+      return this.#applyOther(command, this.#state.now, place.principal);
     } catch (error) {
       if (error instanceof PackraftError) return NOT_UNDERSTOOD;
       throw error;
@@ -137,19 +138,19 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /** @throws PackraftError if the command is not understood; nothing has been done then */
-  #applyOther(command: Uint8Array, now: Moment): Uint8Array {
+  #applyOther(command: Uint8Array, now: Moment, principal: Principal | undefined): Uint8Array {
     const { atomic, grantLease, renewLease, endLease, dropSpace, deleteSome } = STORE_COMMANDS;
     switch (command[1]) {
       case atomic.number:
-        return this.#atomic(read(ATOMIC, command), now);
+        return this.#atomic(read(ATOMIC, command), now, ownerName(principal));
       case grantLease.number:
-        return this.#grantLease(read(grantLease.schema, command).ttlMs, now);
+        return this.#grantLease(read(grantLease.schema, command).ttlMs, now, ownerName(principal));
       case renewLease.number:
-        return this.#changeLease(read(renewLease.schema, command).lease, now, (lease) => {
+        return this.#changeLease(read(renewLease.schema, command).lease, now, principal, (lease) => {
           this.#state.leases.renew(lease, now.elapsedMs);
         });
       case endLease.number:
-        return this.#changeLease(read(endLease.schema, command).lease, now, (lease) => {
+        return this.#changeLease(read(endLease.schema, command).lease, now, principal, (lease) => {
           this.#state.leases.end(lease, now.index);
           this.#state.removePast();
         });
@@ -172,12 +173,12 @@ export class KeyValueMachine implements StateMachine {
     return DONE;
   }
 
-  #atomic(atomic: Atomic, now: Moment): Uint8Array {
+  #atomic(atomic: Atomic, now: Moment, owner: string): Uint8Array {
     const { spaces } = this.#state;
     const known = spaces.get(atomic.space);
     const failed = failedChecks(atomic.checks, known?.pairs, now);
     if (failed.length > 0) return resultOf({ status: "checkFailed", failed });
-    const plan = new AtomicPlan(atomic, known?.pairs, this.#state);
+    const plan = new AtomicPlan(atomic, known?.pairs, this.#state, owner);
     for (const [number, mutation] of atomic.mutations.entries()) {
       const refusal = plan.add(mutation);
       if (refusal !== undefined) return refused(refusal, number);
@@ -207,28 +208,26 @@ export class KeyValueMachine implements StateMachine {
     return name === "" ? NOT_UNDERSTOOD : resultOf({ deletedCount: this.#state.spaces.drop(name, index) });
   }
 
-  #grantLease(ttlMs: number, { elapsedMs, index }: Moment): Uint8Array {
+  #grantLease(ttlMs: number, { elapsedMs, index }: Moment, owner: string): Uint8Array {
     const { leases } = this.#state;
     if (ttlMs === 0) return NOT_UNDERSTOOD;
     if (leases.count >= MAX_LEASES) return refused("tooManyLeases");
-    leases.add(new Lease(index, ttlMs, endAfter(elapsedMs, ttlMs)));
+    leases.add(new Lease(index, owner, ttlMs, endAfter(elapsedMs, ttlMs)));
     return DONE;
   }
 
-  #changeLease(id: number, now: Moment, change: (lease: Lease) => void): Uint8Array {
+  #changeLease(
+    id: number,
+    now: Moment,
+    principal: Principal | undefined,
+    change: (lease: Lease) => void,
+  ): Uint8Array {
     const lease = this.#state.leases.get(id);
     if (lease === undefined || lease.isOver(now)) return refused("noSuchLease");
+    const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner;
+    if (!isAllowed) return refused("notLeaseOwner");
     change(lease);
     return DONE;
-  }
-
-  /** All that goes with a lease. Valid until the next write. */
-  *pairsOfLease(id: number): Generator<LeasedKey> {
-    const lease = this.#state.leases.get(id);
-    if (lease === undefined) return;
-    for (const { name, pairs } of this.#state.spaces.of(lease)) {
-      for (const key of pairs.ends.keysOf(lease)) yield { space: name, key };
-    }
   }
 
   query(question: Uint8Array): Iterable<Uint8Array> {

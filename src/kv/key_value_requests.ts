@@ -6,7 +6,6 @@
 import type { ByteWriter, ClientResponse } from "../../packraft/mod.ts";
 import {
   inPages,
-  type LeasedKey,
   MAX_SHORT_ANSWER_BYTES,
   type OwnRead,
   type OwnRequests,
@@ -53,10 +52,6 @@ export class KeyValueRequests implements OwnRequests {
     return value === undefined || value.length <= MAX_SHORT_ANSWER_BYTES
       ? [this.#responseWith(value, seen())]
       : this.#readLater(request.key.slice(), seen); // a view would keep the keys of all other reads
-  }
-
-  pairsOfLease(lease: number): Iterable<LeasedKey> {
-    return this.#machine.pairsOfLease(lease);
   }
 
   #responseWith(view: Uint8Array | undefined, { appliedIndex, isAgeKnown, ageMs }: Seen): ClientResponse {

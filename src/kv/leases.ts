@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { mixed, scrambled } from "../machine/digests.ts";
+import { mixed, mixText, scrambled } from "../machine/digests.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 
 /** A moment in the life of a store. Whatever ended before it is gone. */
@@ -21,6 +21,8 @@ export class Lease implements HeapItem {
   place = 0;
   /** The index of the entry that granted the lease. */
   readonly id: number;
+  /** The name of the identity that created the lease; "" if it needed no credentials. */
+  readonly owner: string;
   readonly ttlMs: number;
   /** The end of the lease in elapsed time. */
   endsAtMs: number;
@@ -29,8 +31,9 @@ export class Lease implements HeapItem {
   /** The spaces that have pairs with it, sorted. There may be a thousand others. */
   spaceNames: readonly string[] = [];
 
-  constructor(id: number, ttlMs: number, endsAtMs: number) {
+  constructor(id: number, owner: string, ttlMs: number, endsAtMs: number) {
     this.id = id;
+    this.owner = owner;
     this.ttlMs = ttlMs;
     this.endsAtMs = endsAtMs;
   }
@@ -115,6 +118,6 @@ export function endAfter(elapsedMs: number, ttlMs: number): number {
   return Math.min(elapsedMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }
 
-function digestOfLease({ id, ttlMs, dueMs }: Lease): number {
-  return scrambled(mixed(mixed(mixed(0, id), ttlMs), dueMs));
+function digestOfLease({ id, owner, ttlMs, dueMs }: Lease): number {
+  return scrambled(mixText(mixed(mixed(mixed(0, id), ttlMs), dueMs), owner));
 }

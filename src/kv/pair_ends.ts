@@ -120,13 +120,6 @@ export class PairEnds {
     return this.#byLease.get(lease)?.first;
   }
 
-  /** The keys of all pairs that end with this lease, in no order. Valid until the next write. */
-  *keysOf(lease: Lease): Generator<Uint8Array> {
-    for (const { record } of this.#byLease.get(lease)?.items() ?? []) {
-      yield this.#records.keyOf(record);
-    }
-  }
-
   #heapOf({ kind, lease }: PairEnd): Heap<PairEnd> {
     if (lease === undefined) return kind === WALL_CLOCK ? this.#byWallClock : this.#byElapsed;
     let heap = this.#byLease.get(lease);

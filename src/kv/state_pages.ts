@@ -9,7 +9,7 @@
  *
  * pages of leases, in the order in which they were granted, until all leases are there
  *   0   4  number of leases in this page, from 1
- *   4      each: varint id, varint ttl, varint elapsed time at which it ends; 0 if it was ended
+ *   4      each: varint id, varint ttl, varint elapsed time at which it ends (0 if it was revoked), text owner
  *
  * for each space with something in it, in the order of their names, the native one first: a page
  *   0      text name, varint digest of its pairs, varint number of its pairs
@@ -27,6 +27,7 @@
 import {
   ByteReader,
   ByteWriter,
+  MAX_IDENTITY_NAME_BYTES,
   MAX_KEY_BYTES,
   MAX_SPACE_NAME_BYTES,
   MAX_VALUE_BYTES,
@@ -51,12 +52,13 @@ export function* pagesOf({ spaces, leases, now, versionOffset }: KeyValueState):
   });
   try {
     const all = leases.all();
-    const dueMs = all.map((lease) => lease.dueMs); // the other two fields cannot change meanwhile
+    const dueMs = all.map((lease) => lease.dueMs); // the other fields cannot change meanwhile
     yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length, versionOffset]);
-    yield* itemPages(all.entries(), (writer, [place, { id, ttlMs }]) => {
+    yield* itemPages(all.entries(), (writer, [place, { id, owner, ttlMs }]) => {
       writer.varint(id);
       writer.varint(ttlMs);
       writer.varint(dueMs[place] ?? 0);
+      writer.text(owner, MAX_IDENTITY_NAME_BYTES);
     });
     for (const { name, digest, size, pairs } of captured) {
       yield pageOf([digest, size], name);
@@ -130,7 +132,7 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
 function loadLease(reader: ByteReader, leases: Leases): void {
   const [id, ttlMs, endsAtMs] = [reader.varint(), reader.varint(), reader.varint()];
   if (leases.get(id) !== undefined) throw malformed("two leases of one number");
-  const lease = new Lease(id, ttlMs, endsAtMs);
+  const lease = new Lease(id, reader.text(MAX_IDENTITY_NAME_BYTES), ttlMs, endsAtMs);
   if (endsAtMs === 0) lease.endedBy = 0;
   leases.add(lease);
 }

@@ -24,6 +24,13 @@ export function mixed(digest: number, number: number): number {
   return number <= 0xffffffff ? low : mixStep(low, Math.floor(number / 2 ** 32));
 }
 
+/** A digest of `digest` followed by a short string. */
+export function mixText(digest: number, text: string): number {
+  let hash = digest;
+  for (let i = 0; i < text.length; i++) hash = mixStep(hash, text.charCodeAt(i));
+  return hash;
+}
+
 function mixStep(hash: number, word: number): number {
   const first = Math.imul(word, 0xcc9e2d51);
   const next = hash ^ Math.imul((first << 15) | (first >>> 17), 0x1b873593);

@@ -5,14 +5,29 @@
  *
  * ```
  *   0  16  client id
- *  16      varint sequence, varint answeredUpTo, then the command, to the end
+ *  16      varint sequence, varint answeredUpTo
+ *          text name of the principal, empty if there is none; after a non-empty name, bool isAdmin
+ *          the command, to the end
  * ```
  *
  * @module
  */
 import { wordAt } from "../../packraft/byte_reader.ts";
-import { ByteReader, type ByteWriter, CLIENT_ID_BYTES, type Entry } from "../../packraft/mod.ts";
-import { digestOf, mixed } from "./digests.ts";
+import {
+  ByteReader,
+  type ByteWriter,
+  CLIENT_ID_BYTES,
+  type Entry,
+  MAX_IDENTITY_NAME_BYTES,
+} from "../../packraft/mod.ts";
+import { bool } from "../../packraft/schema.ts";
+import { digestOf, mixed, mixText } from "./digests.ts";
+import type { Principal } from "./state_machine.ts";
+
+/** The name under which a principal owns sessions and leases. Clients without one share "", which no token can have. */
+export function ownerName(principal: Principal | undefined): string {
+  return principal?.name ?? "";
+}
 
 /** What makes a write take effect once. */
 export interface SessionFields {
@@ -27,11 +42,14 @@ export interface SessionFields {
 export function writeSession(
   writer: ByteWriter,
   { clientId, sequence, answeredUpTo }: SessionFields,
+  principal?: Principal,
   place = 0,
 ): void {
   writer.raw(clientId);
   writer.varint(sequence + place);
   writer.varint(answeredUpTo);
+  writer.text(ownerName(principal), MAX_IDENTITY_NAME_BYTES);
+  if (principal !== undefined) bool.write(writer, principal.isAdmin);
 }
 
 /** A write as its entry holds it, and where it stands in the log. Byte strings share the memory of the entry. */
@@ -40,6 +58,7 @@ export class LoggedCommand implements SessionFields {
   readonly clientId: Uint8Array;
   readonly sequence: number;
   readonly answeredUpTo: number;
+  readonly principal: Principal | undefined;
   /** The machine's part. */
   readonly command: Uint8Array;
   /** With a sign: V8 keeps a greater number in an object of its own. */
@@ -48,22 +67,23 @@ export class LoggedCommand implements SessionFields {
   /**
    * Reads the write that `data` has from `start` to `end`.
    *
-   * @param likelyId the client of the write before. Most often it is the same, and both share one view of it
+   * @param previous the preceding write. It usually has the same client id and principal, which saves allocating them
    * @throws PackraftError if the data is not that of a write
    */
   constructor(
     { index, data }: Pick<Entry, "index" | "data">,
     start = 0,
     end = data.length,
-    likelyId?: Uint8Array,
+    previous?: LoggedCommand,
   ) {
     const reader = new ByteReader(data, start + CLIENT_ID_BYTES, end);
     this.index = index;
     this.sequence = reader.varint();
     this.answeredUpTo = reader.varint();
+    this.principal = readPrincipal(reader, previous?.principal);
     this.command = data.subarray(reader.offset, end);
-    this.clientId = likelyId !== undefined && isIdAt(data, start, likelyId)
-      ? likelyId
+    this.clientId = previous !== undefined && isIdAt(data, start, previous.clientId)
+      ? previous.clientId
       : data.subarray(start, start + CLIENT_ID_BYTES);
   }
 
@@ -76,8 +96,18 @@ export class LoggedCommand implements SessionFields {
   digestAfter(history: number): number {
     let digest = mixed(mixed(mixed(history, this.digest), this.sequence), this.answeredUpTo);
     for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixed(digest, wordAt(this.clientId, at));
-    return digest;
+    const { principal } = this;
+    return principal === undefined
+      ? digest
+      : mixText(mixed(digest, principal.isAdmin ? 1 : 0), principal.name);
   }
+}
+
+function readPrincipal(reader: ByteReader, likely: Principal | undefined): Principal | undefined {
+  const name = reader.text(MAX_IDENTITY_NAME_BYTES, likely?.name);
+  if (name === "") return undefined;
+  const isAdmin = bool.read(reader);
+  return name === likely?.name && isAdmin === likely.isAdmin ? likely : { name, isAdmin };
 }
 
 function isIdAt(data: Uint8Array, start: number, clientId: Uint8Array): boolean {

@@ -15,9 +15,9 @@ export {
   shownKind,
 } from "./errors.ts";
 export { estimateOf } from "./estimates.ts";
-export { LoggedCommand, type SessionFields, writeSession } from "./logged_command.ts";
+export { LoggedCommand, ownerName, type SessionFields, writeSession } from "./logged_command.ts";
 export { OpaqueState } from "./opaque_state.ts";
-export type { LeasedKey, OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";
+export type { OwnRead, OwnRequests, OwnWrite, Read, Seen } from "./own_requests.ts";
 export { type OnApplied, PREPARED_AT_ONCE, ReplicatedState } from "./replicated_state.ts";
 export {
   type Done,
@@ -36,6 +36,7 @@ export {
   type LoggedTime,
   NO_RESULT,
   NO_TIME,
+  type Principal,
   type StateMachine,
   type Subscription,
 } from "./state_machine.ts";

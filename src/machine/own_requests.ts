@@ -15,16 +15,7 @@ export type OwnRead = ClientRequestOf<"GetRequest" | "DataRequest">;
 /** Which state a read has seen, and how old that may be. */
 export type Seen = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
-/** A key that goes when a lease ends. */
-export interface LeasedKey {
-  /** The name of its space. */
-  readonly space: string;
-  readonly key: Uint8Array;
-}
-
 export interface OwnRequests {
-  /** All that goes with a lease. A client that may not write all of it may not touch the lease. */
-  pairsOfLease(lease: number): Iterable<LeasedKey>;
   /** For how many puts a command counts in a batch; at least 1. The machine has given it a level before. */
   weightOf(command: Uint8Array): number;
   /** Writes the command that a request stands for; of several, the one at `place`. */

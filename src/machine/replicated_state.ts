@@ -192,12 +192,12 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   #nextRun(data: Uint8Array, cursor: BatchCursor, from: number, end: number): (LoggedCommand | Uint8Array)[] {
     const run: (LoggedCommand | Uint8Array)[] = [];
     const commands: Uint8Array[] = [];
-    let clientId: Uint8Array | undefined;
+    let previous: LoggedCommand | undefined;
     for (let index = from; index < end; index++) {
       cursor.advance();
       try {
-        const write = new LoggedCommand({ index, data }, cursor.start, cursor.end, clientId);
-        clientId = write.clientId;
+        const write = new LoggedCommand({ index, data }, cursor.start, cursor.end, previous);
+        previous = write;
         run.push(write);
         commands.push(write.command);
       } catch (error) {
@@ -299,11 +299,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     );
   }
 
-  #applied({ command, index, digest }: LoggedCommand): Uint8Array {
+  #applied({ command, index, digest, principal }: LoggedCommand): Uint8Array {
     const { timeMs, elapsedMs } = this.#time;
     try {
       // Plain data: a machine may keep or copy it.
-      return this.machine.apply(this.lent(command), { index, timeMs, elapsedMs, digest });
+      return this.machine.apply(this.lent(command), { index, timeMs, elapsedMs, digest, principal });
     } catch (error) {
       throw this.#broken(`failed at entry ${index}`, error);
     }

@@ -13,6 +13,10 @@
  *   forgotten. With the two other bounds alone, anybody could fill the memory of every node. With this one, a client
  *   that tries loses its own results.
  *
+ * Each identity has its own table, and a write only ever reads, changes or evicts sessions in that table. The last two
+ * limits apply to the sum of all tables, but an identity below its equal share may exceed them: otherwise the first
+ * identity to reach a limit would leave the others without deduplication (decision 0004).
+ *
  * A sequence belongs to one write: another one that comes with it is refused, never answered with the first one's result.
  *
  * A write whose result has been forgotten is not applied again but answered `stale`. A client that is not known
@@ -26,7 +30,8 @@ import { crc32 } from "../../packraft/mod.ts";
 import { bytesOfName, isNameOf, nameOfBytes } from "./byte_names.ts";
 import { mixed } from "./digests.ts";
 import { KeptResults } from "./kept_results.ts";
-import type { SessionFields } from "./logged_command.ts";
+import { ownerName, type SessionFields } from "./logged_command.ts";
+import type { Principal } from "./state_machine.ts";
 
 /** How many clients' results are kept. */
 export const MAX_CLIENTS = 65_536;
@@ -40,6 +45,8 @@ export const MAX_SESSION_BYTES = 64 * 1024 * 1024;
  * forget other results.
  */
 const RESULT_OVERHEAD_BYTES = 128;
+/** The limits are split into at most this many shares, so that a share stays useful with many identities. */
+const MAX_SHARES = 64;
 
 /** What became of a write. */
 export type WriteResult =
@@ -70,6 +77,8 @@ export interface Kept {
 
 /** What is known of one client. */
 export interface Session {
+  /** The name of the identity that created it. */
+  readonly owner: string;
   /** All sequences up to this one are forgotten. */
   forgottenUpTo: number;
   readonly results: KeptResults<Kept>;
@@ -89,6 +98,7 @@ export interface SessionLimits {
 /** A client in the order of the last writes. */
 interface Client {
   readonly name: string;
+  readonly table: SessionTable;
   session: Session;
   /** Who wrote last before this one, and after. */
   older: Client | undefined;
@@ -99,16 +109,60 @@ interface Client {
 export interface SessionWrite extends SessionFields {
   /** The digest of its command. */
   readonly digest: number;
+  readonly principal?: Principal | undefined;
+}
+
+/** The sessions of one identity, in least recently used order. */
+class SessionTable {
+  readonly clients = new Map<string, Client>();
+  oldest: Client | undefined;
+  newest: Client | undefined;
+  /** The memory that their results take. */
+  bytes = 0;
+
+  /** Finds a client and marks it as most recently used. Consecutive writes of one client need no lookup. */
+  touch(clientId: Uint8Array): Client | undefined {
+    if (this.newest !== undefined && isNameOf(this.newest.name, clientId)) return this.newest;
+    const client = this.clients.get(nameOfBytes(clientId));
+    if (client === undefined) return undefined;
+    this.#unlink(client);
+    this.#append(client);
+    return client;
+  }
+
+  add(client: Client): void {
+    this.clients.set(client.name, client);
+    this.#append(client);
+  }
+
+  delete(client: Client): void {
+    this.clients.delete(client.name);
+    this.#unlink(client);
+  }
+
+  #append(client: Client): void {
+    client.older = this.newest;
+    client.newer = undefined;
+    if (this.newest === undefined) this.oldest = client;
+    else this.newest.newer = client;
+    this.newest = client;
+  }
+
+  #unlink({ older, newer }: Client): void {
+    if (older === undefined) this.oldest = newer;
+    else older.newer = newer;
+    if (newer === undefined) this.newest = older;
+    else newer.older = older;
+  }
 }
 
 export class Sessions {
   /** How many retries of finished writes have come. */
   repeatedCount = 0;
-  readonly #clients = new Map<string, Client>();
-  /** The one that has not written for longest, and the one that wrote last. */
-  #oldest: Client | undefined;
-  #newest: Client | undefined;
+  /** By owner. No table is ever empty, so a snapshot restores the same tables in the same order. */
+  readonly #tables = new Map<string, SessionTable>();
   readonly #limits: SessionLimits;
+  #clientCount = 0;
   /** The memory that all results take. */
   #bytes = 0;
   /** Counts captures: a session of an earlier epoch is copied before it is changed, as a capture may see it. */
@@ -124,11 +178,11 @@ export class Sessions {
   }
 
   get clientCount(): number {
-    return this.#clients.size;
+    return this.#clientCount;
   }
 
   /**
-   * All sessions as they are now, whatever is written later, in the order of their last write. It takes two references
+   * All sessions as they are now, whatever is written later, by owner and then by last write. It takes two references
    * for each client; what a session holds is copied only if it is written to.
    */
   capture(): Iterable<readonly [string, Session]> {
@@ -136,9 +190,11 @@ export class Sessions {
     // Two arrays, not one of pairs: 65,536 small objects would take several milliseconds, in which nothing is applied.
     const names: string[] = [];
     const sessions: Session[] = [];
-    for (let client = this.#oldest; client !== undefined; client = client.newer) {
-      names.push(client.name);
-      sessions.push(client.session);
+    for (const { oldest } of this.#tables.values()) {
+      for (let client = oldest; client !== undefined; client = client.newer) {
+        names.push(client.name);
+        sessions.push(client.session);
+      }
     }
     return (function* () {
       for (const [i, session] of sessions.entries()) yield [names[i] ?? "", session] as const;
@@ -147,17 +203,15 @@ export class Sessions {
 
   /** Takes in a session of a snapshot, as the one that wrote last. Returns false if the client has one already. */
   restore(name: string, session: Session): boolean {
-    if (this.#clients.has(name)) return false;
+    if (this.#tables.get(session.owner)?.clients.has(name)) return false;
     this.#add(name, session);
-    this.#bytes += session.bytes;
     return true;
   }
 
   clear(): void {
-    this.#clients.clear();
+    this.#tables.clear();
+    this.#clientCount = 0;
     this.#bytes = 0;
-    this.#oldest = undefined;
-    this.#newest = undefined;
   }
 
   /**
@@ -165,112 +219,113 @@ export class Sessions {
    * otherwise returns what is known of the first time.
    */
   once<Write extends SessionWrite>(write: Write, execute: (write: Write) => Done): WriteResult {
-    const client = this.#clientOf(write);
+    const owner = ownerName(write.principal);
+    const client = this.#tables.get(owner)?.touch(write.clientId) ?? this.#newClient(owner, write);
     if (client === undefined) return { kind: "stale" };
 
-    const { session } = client;
+    const { session, table } = client;
     const known = session.results.get(write.sequence);
     if (known !== undefined) {
       this.repeatedCount++;
       return resultOfRetry(known, write);
     }
-    // For a new client too, and before anything can be stale: sequence 0 is, for everyone, and must not grow the map.
-    if (this.#clients.size > this.#limits.maxClients) this.#forgetOldest();
     if (write.sequence <= session.forgottenUpTo) return { kind: "stale" };
     const result = execute(write);
+    const bytesBefore = table.bytes;
     const own = this.#ownOf(client);
     const kept = keptOf(result);
     own.results.add(write.sequence, kept);
-    this.#count(own, bytesOf(kept));
-    this.#forgetResults(own, write.answeredUpTo);
-    if (this.#bytes > this.#limits.maxBytes) this.#makeRoom(own);
+    own.bytes += bytesOf(kept);
+    this.#count(table, bytesOf(kept));
+    this.#forgetResults(client, write.answeredUpTo);
+    if (this.#bytes > this.#limits.maxBytes) this.#reclaimBytes(client, bytesBefore);
     return result;
-  }
-
-  /** The client of a write, now the one that wrote last. Several writes of one client in a row need no lookup. */
-  #clientOf({ clientId, answeredUpTo }: SessionFields): Client | undefined {
-    const last = this.#newest;
-    if (last !== undefined && isNameOf(last.name, clientId)) return last;
-    const name = nameOfBytes(clientId);
-    const client = this.#clients.get(name) ?? this.#newClient(name, answeredUpTo);
-    if (client !== undefined) this.#moveToEnd(client);
-    return client;
   }
 
   /** The session to be changed: a copy, if a capture may see this one. */
   #ownOf(client: Client): Session {
-    const { forgottenUpTo, results, bytes, epoch } = client.session;
+    const { owner, forgottenUpTo, results, bytes, epoch } = client.session;
     if (epoch === this.#epoch) return client.session;
-    return client.session = { forgottenUpTo, results: results.copy(), bytes, epoch: this.#epoch };
+    return client.session = { owner, forgottenUpTo, results: results.copy(), bytes, epoch: this.#epoch };
   }
 
-  #count(session: Session, bytes: number): void {
-    session.bytes += bytes;
+  #count(table: SessionTable, bytes: number): void {
+    table.bytes += bytes;
     this.#bytes += bytes;
   }
 
   #add(name: string, session: Session): Client {
-    const client: Client = { name, session, older: this.#newest, newer: undefined };
-    if (this.#newest === undefined) this.#oldest = client;
-    else this.#newest.newer = client;
-    this.#newest = client;
-    this.#clients.set(name, client);
+    let table = this.#tables.get(session.owner);
+    if (table === undefined) this.#tables.set(session.owner, table = new SessionTable());
+    const client: Client = { name, table, session, older: undefined, newer: undefined };
+    table.add(client);
+    this.#clientCount++;
+    this.#count(table, session.bytes);
     return client;
   }
 
-  /** This client is now the one that wrote last. */
-  #moveToEnd(client: Client): void {
-    const { older, newer } = client;
-    const last = this.#newest;
-    if (newer === undefined || last === undefined) return;
-    newer.older = older;
-    if (older === undefined) this.#oldest = newer;
-    else older.newer = newer;
-    last.newer = client;
-    client.older = last;
-    client.newer = undefined;
-    this.#newest = client;
+  /** The part of a limit that each identity may use, whatever the others use. */
+  #guaranteed(limit: number): number {
+    return limit / Math.min(this.#tables.size, MAX_SHARES);
   }
 
-  #forgetOldest(): void {
-    const oldest = this.#oldest;
-    const next = oldest?.newer;
-    if (oldest === undefined || next === undefined) return;
-    this.#clients.delete(oldest.name);
-    this.#bytes -= oldest.session.bytes;
-    next.older = undefined;
-    this.#oldest = next;
+  #evictOldest(table: SessionTable): void {
+    const { oldest, newest } = table;
+    if (oldest === undefined || oldest === newest) return;
+    table.delete(oldest);
+    this.#clientCount--;
+    this.#count(table, -oldest.session.bytes);
   }
 
-  #forgetResults(session: Session, answeredUpTo: number): void {
-    while (session.results.lowest <= answeredUpTo) this.#forgetLowest(session);
+  #forgetResults(client: Client, answeredUpTo: number): void {
+    const { session } = client;
+    while (session.results.lowest <= answeredUpTo) this.#forgetLowest(client);
     session.forgottenUpTo = Math.max(session.forgottenUpTo, answeredUpTo);
-    if (session.results.size > this.#limits.maxResultsPerClient) this.#forgetLowest(session);
+    if (session.results.size > this.#limits.maxResultsPerClient) this.#forgetLowest(client);
   }
 
-  /** All results take too much memory. This is the session of the present write, whose own result is kept. */
-  #makeRoom(session: Session): void {
+  /**
+   * Frees memory in the table of the client that just wrote, keeping at least one of its results. The table only has to
+   * return to `bytesBefore`: it must not pay for the growth of other identities.
+   */
+  #reclaimBytes(client: Client, bytesBefore: number): void {
+    const { session, table } = client;
     const { maxBytes } = this.#limits;
-    while (this.#bytes > maxBytes) {
-      const hasMoreThanItsShare = session.bytes * this.#clients.size > maxBytes;
-      if (hasMoreThanItsShare && session.results.size > 1) this.#forgetLowest(session);
-      else if (this.#clients.size > 1) this.#forgetOldest();
+    const availableBytes = maxBytes - (this.#bytes - table.bytes);
+    const budgetBytes = Math.max(availableBytes, this.#guaranteed(maxBytes), bytesBefore);
+    while (table.bytes > budgetBytes) {
+      const hasMoreThanItsShare = session.bytes * table.clients.size > budgetBytes;
+      if (hasMoreThanItsShare && session.results.size > 1) this.#forgetLowest(client);
+      else if (table.clients.size > 1) this.#evictOldest(table);
       else return;
     }
   }
 
-  #forgetLowest(session: Session): void {
+  #forgetLowest({ session, table }: Client): void {
     const { lowest } = session.results;
     const result = session.results.shift();
     if (result === undefined) return;
     session.forgottenUpTo = Math.max(session.forgottenUpTo, lowest);
-    this.#count(session, -bytesOf(result));
+    session.bytes -= bytesOf(result);
+    this.#count(table, -bytesOf(result));
   }
 
   /** A client that holds answers already is not new: it has been forgotten. */
-  #newClient(name: string, answeredUpTo: number): Client | undefined {
+  #newClient(owner: string, { clientId, answeredUpTo }: SessionFields): Client | undefined {
     if (answeredUpTo > 0) return undefined;
-    return this.#add(name, { forgottenUpTo: 0, results: new KeptResults(), bytes: 0, epoch: this.#epoch });
+    const session: Session = {
+      owner,
+      forgottenUpTo: 0,
+      results: new KeptResults(),
+      bytes: 0,
+      epoch: this.#epoch,
+    };
+    const client = this.#add(nameOfBytes(clientId), session);
+    const { maxClients } = this.#limits;
+    if (this.#clientCount > maxClients && client.table.clients.size > this.#guaranteed(maxClients)) {
+      this.#evictOldest(client.table);
+    }
+    return client;
   }
 }
 

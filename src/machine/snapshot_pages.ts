@@ -8,10 +8,10 @@
  *          time of day and how much time has passed, as logged; text name of the machine; then the members as of
  *          lastApplied: CONFIGURATION of packraft
  *
- * session pages, until all sessions are there: first the client that has not written for longest
+ * session pages, until all sessions are there: grouped by owner, each group least recently used first
  *   0   4  number of sessions in this page, from 1
- *   4      each: 16 bytes client id, varint forgottenUpTo, varint number of results, then each, by sequence:
- *          varint sequence, varint index, 4 bytes digest of the command, bytes result
+ *   4      each: 16 bytes client id, text owner, varint forgottenUpTo, varint number of results, then each,
+ *          by sequence: varint sequence, varint index, 4 bytes digest of the command, bytes result
  *
  * all other pages are the machine's own
  * ```
@@ -26,6 +26,7 @@ import {
   CLIENT_ID_BYTES,
   CONFIGURATION,
   type Configuration,
+  MAX_IDENTITY_NAME_BYTES,
   MAX_MACHINE_NAME_BYTES,
   MAX_RESULT_BYTES,
   PackraftError,
@@ -136,8 +137,9 @@ export function readSessions(page: Uint8Array, sessions: Sessions): number {
   return count;
 }
 
-function writeSession(writer: ByteWriter, name: string, { forgottenUpTo, results }: Session): void {
+function writeSession(writer: ByteWriter, name: string, { owner, forgottenUpTo, results }: Session): void {
   writeName(writer, name);
+  writer.text(owner, MAX_IDENTITY_NAME_BYTES);
   writer.varint(forgottenUpTo);
   writer.varint(results.size);
   results.forEach((sequence, { index, digest, result }) => {
@@ -150,6 +152,7 @@ function writeSession(writer: ByteWriter, name: string, { forgottenUpTo, results
 }
 
 function readSession(reader: ByteReader): Session {
+  const owner = reader.text(MAX_IDENTITY_NAME_BYTES);
   const forgottenUpTo = reader.varint();
   const results = new KeptResults<Kept>();
   const count = reader.varint();
@@ -161,7 +164,7 @@ function readSession(reader: ByteReader): Session {
     results.add(sequence, result);
     bytes += bytesOf(result);
   }
-  return { forgottenUpTo, results, bytes, epoch: 0 };
+  return { owner, forgottenUpTo, results, bytes, epoch: 0 };
 }
 
 function readResult(reader: ByteReader): Kept {

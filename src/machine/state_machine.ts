@@ -30,10 +30,20 @@ export interface EntryPlace extends LoggedTime {
   readonly index: number;
 }
 
+/** The authenticated identity that submitted a command, as the leader recorded it in the log. */
+export interface Principal {
+  /** The name of the token or client certificate. Never empty, and unchanged by rotation. */
+  readonly name: string;
+  /** Whether it had the admin role when the leader accepted the command. */
+  readonly isAdmin: boolean;
+}
+
 /** Where in the log a command stands, and what is known of it there. */
 export interface CommandPlace extends EntryPlace {
   /** 32 bits that tell the bytes of the command from others, for a machine that builds its own digest from them. */
   readonly digest: number;
+  /** Undefined if the client needed no credentials: authentication is off, or it runs in the node's process. */
+  readonly principal?: Principal | undefined;
 }
 
 /** What a cluster replicates. `checkStateMachine` of `@drafty/drafty/testing` holds a machine to it. */

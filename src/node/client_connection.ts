@@ -8,10 +8,11 @@
  * @module
  */
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
-import type { Credentials, Identity } from "../access/mod.ts";
+import { ANYBODY, type Credentials, type Identity, OWN_PROCESS } from "../access/mod.ts";
 import { type AnswerBuffers, free } from "./answer_buffers.ts";
 import type { ByteRoom } from "./byte_room.ts";
 import type { Limits } from "../config/limits.ts";
+import type { Principal } from "../machine/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
 import type { LongReaders } from "./long_readers.ts";
@@ -69,6 +70,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   credentials: Credentials = {};
   /** Who the client is; undefined while that is not known. */
   #identity: Identity | undefined;
+  #principal: Principal | undefined;
   /** All that it has been: what it began then may still go on. */
   readonly identities = new Set<Identity>();
   #inFlight = 0;
@@ -100,7 +102,13 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
 
   set identity(identity: Identity | undefined) {
     this.#identity = identity;
+    this.#principal = identity && toPrincipal(identity);
     if (identity !== undefined) this.identities.add(identity);
+  }
+
+  /** The identity in the form that is logged with each write. */
+  get principal(): Principal | undefined {
+    return this.#principal;
   }
 
   /** A refusal is not owed. Else strangers who never read theirs would keep their places, and every newcomer out. */
@@ -348,6 +356,15 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     this.#filled = 0;
     if (this.#hasRoom()) wake(this.#onRoom);
   }
+}
+
+/**
+ * What the log records about an identity. The built-in identities have no principal: a token could have the same name,
+ * and an embedded client must keep its session when it follows the leader from its own node to another.
+ */
+function toPrincipal(identity: Identity): Principal | undefined {
+  if (identity === ANYBODY || identity === OWN_PROCESS) return undefined;
+  return { name: identity.name, isAdmin: identity.role === "admin" };
 }
 
 /** Whether the state machine has looked for long and found nothing. */

@@ -10,9 +10,9 @@ import {
   type ClientResponse,
   pairBytesOf,
 } from "../../packraft/mod.ts";
-import { type AccessPolicy, OWN_PROCESS, type PairsOfLease } from "../access/mod.ts";
+import { type AccessPolicy, OWN_PROCESS } from "../access/mod.ts";
 import type { Limits } from "../config/limits.ts";
-import { estimateOf, MAX_SHORT_ANSWER_BYTES } from "../machine/mod.ts";
+import { estimateOf, MAX_SHORT_ANSWER_BYTES, type Principal } from "../machine/mod.ts";
 import { type ShareReport, Tally, type Timed } from "../metrics/mod.ts";
 import type { NewsStream } from "../replica/mod.ts";
 import type { Cluster } from "../replica/strangers.ts";
@@ -97,8 +97,8 @@ export interface ClientListenerOptions {
   readonly cluster: () => Cluster;
   /** Says who may do what. */
   readonly access: AccessPolicy;
-  /** What goes with a lease; undefined if the cluster replicates something else than keys. */
-  readonly pairsOfLease?: PairsOfLease | undefined;
+  /** Scopes apply only to the key-value store, not to custom state machines. */
+  readonly isKeyValueStore?: boolean;
   /** Whether connections without TLS are served. */
   readonly trust: Trust;
   readonly request: (asker: ClientAsker, request: ClientRequest) => void;
@@ -107,6 +107,8 @@ export interface ClientListenerOptions {
 /** A request that waits for an answer. */
 export class ClientAsker {
   readonly client: ClientConnection;
+  /** The identity that the request was authorized for. A later HelloRequest may change that of the connection. */
+  readonly principal: Principal | undefined;
   readonly transactionId: string;
   readonly bytes: number;
   /** How much of the share for answers is set aside for it. */
@@ -118,6 +120,7 @@ export class ClientAsker {
 
   constructor(client: ClientConnection, transactionId: string, bytes: number, number: number) {
     this.client = client;
+    this.principal = client.principal;
     this.transactionId = transactionId;
     this.bytes = bytes;
     this.#number = number;
@@ -370,10 +373,10 @@ export class ClientListener {
     const bytes = bytesOf(message);
     const number = this.#options.luids.nextNumber("client-request");
     client.expectAnswer();
-    const { access, pairsOfLease } = this.#options;
+    const { access, isKeyValueStore } = this.#options;
     if (message.type === "HelloRequest") this.#greet(client, message);
     const refusal = client.refusal ?? this.#doubtOf(client, message) ??
-      access.refusalOf(client.identity, message, pairsOfLease) ?? this.#overdraftOf(bytes);
+      access.refusalOf(client.identity, message, isKeyValueStore) ?? this.#overdraftOf(bytes);
     if (refusal !== undefined) {
       const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
       if (answer.type === "ErrorResponse") this.refusals.add(answer.code);

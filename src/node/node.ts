@@ -188,7 +188,7 @@ export class Node {
       watch,
       machine,
       access: options.access ?? new AccessPolicy(),
-      pairsOfLease: ownRequests && ((lease) => ownRequests.pairsOfLease(lease)),
+      isKeyValueStore: ownRequests !== undefined,
       request: (asker, request) => this.#loop.handle(request.type, this.#request, asker, request),
     });
     if (options.hasConsole ?? config.hasConsole) this.#consoleDoor = new ConsoleDoor(this.inside);
@@ -369,6 +369,7 @@ export class Node {
         subscribed: (asker, news) => this.#clientListener.tell(asker, news),
         answered: () => this.#clientListener.flush(),
         tell: (event) => this.#tell(event),
+        principal: (requester) => requester.principal,
         hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,
         isTurnLong: () => this.#watch.isLong,
         now: () => platform.now(),

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientRequest, ClientRequestOf, ClientResponse, WriteObstacle } from "../../packraft/mod.ts";
-import type { OwnRequests, OwnWrite, Read, ReplicatedState } from "../machine/mod.ts";
+import type { OwnRequests, OwnWrite, Principal, Read, ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
 import type { ApplyPace } from "./apply_pace.ts";
 
@@ -37,6 +37,7 @@ export interface RequestDesk<Asker> {
   readonly clusterId: string;
   readonly writeObstacle: () => WriteObstacle;
   readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;
+  readonly principal: (requester: Asker) => Principal | undefined;
   /** A new number by which the server knows a request. */
   readonly nextToken: () => number;
   /** The answer to one more request that would have to wait; undefined if there is room for it. */

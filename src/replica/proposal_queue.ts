@@ -5,7 +5,7 @@
  * @module
  */
 import { BatchWriter, ByteArena, pairBytesOf, requestCountOf } from "../../packraft/mod.ts";
-import { type OwnRequests, writeSession } from "../machine/mod.ts";
+import { type OwnRequests, type Principal, writeSession } from "../machine/mod.ts";
 import type { Proposal, RaftServer } from "../raft/mod.ts";
 import type { Write } from "./asked.ts";
 import { Writes } from "./waiting_writes.ts";
@@ -58,7 +58,13 @@ export class ProposalQueue<Asker> {
    *
    * @param maxCommands how many the entry may have with those of other requests; a heavy one counts for several
    */
-  add(asker: Asker, request: Write, own: OwnRequests | undefined, maxCommands: number): void {
+  add(
+    asker: Asker,
+    request: Write,
+    principal: Principal | undefined,
+    own: OwnRequests | undefined,
+    maxCommands: number,
+  ): void {
     const count = requestCountOf(request);
     const batch = this.#batch;
     const weight = request.type === "SubmitRequest" ? own?.weightOf(request.command) ?? 1 : count;
@@ -66,7 +72,7 @@ export class ProposalQueue<Asker> {
     if (isFull || batch.length + bytesOf(request) > FULL_BATCH_BYTES) this.#closeBatch();
     for (let place = 0; place < count; place++) {
       const writer = batch.begin();
-      writeSession(writer, request, place);
+      writeSession(writer, request, principal, place);
       if (request.type === "SubmitRequest") writer.raw(request.command);
       else own?.writeCommand(writer, request, place);
       this.#bytes += batch.end();

@@ -110,6 +110,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
       writeObstacle: () => this.#batches.obstacle,
+      principal: (requester) => output.principal?.(requester),
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       isTurnLong: this.#isTurnLong,
       hostFacts: options.hostFacts ?? (() => NO_HOST),

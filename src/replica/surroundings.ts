@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
-import type { ReplicatedState, WriteResult } from "../machine/mod.ts";
+import type { Principal, ReplicatedState, WriteResult } from "../machine/mod.ts";
 import type { LogPosition, NodeId, RaftOptions } from "../raft/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
 import type { ReplicaEvent } from "./events.ts";
@@ -55,6 +55,8 @@ export interface ReplicaOutput<Asker> {
   now?(): number;
   /** Calls `sync`, and may take its time. */
   waitForDisk?(sync: () => void): void;
+  /** The authenticated identity behind a request, which is logged with its commands. */
+  principal?(requester: Asker): Principal | undefined;
   /** Whether this turn may answer more reads. If not, they wait for a later call, which `nextWakeMs` asks for. */
   hasRoomForAnswers?(): boolean;
   /** What `entry` has at `index` has been applied, with its result if it is a command. */

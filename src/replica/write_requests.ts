@@ -55,9 +55,9 @@ export class WriteRequests<Asker> {
 
   handle(asker: Asker, request: Write): void {
     const refusal = this.#refusalOf(request) ?? this.#desk.refusalOfMore();
-    const { store, pace } = this.#desk;
-    if (refusal === undefined) this.#proposals.add(asker, request, store.ownRequests, pace.count);
-    else this.#answer(asker, refusal);
+    const { store, pace, principal } = this.#desk;
+    if (refusal !== undefined) return this.#answer(asker, refusal);
+    this.#proposals.add(asker, request, principal(asker), store.ownRequests, pace.count);
   }
 
   /** Proposes what has come since the last time, together, unless it has to wait for company. */

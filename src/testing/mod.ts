@@ -6,4 +6,11 @@
 export { DraftyError, type Fault } from "../../packraft/mod.ts";
 export { MachineCheckError } from "./errors.ts";
 export { checkStateMachine, type MachineSamples } from "./machine_check.ts";
-export type { CommandPlace, EntryPlace, LoggedTime, StateMachine, Subscription } from "../machine/mod.ts";
+export type {
+  CommandPlace,
+  EntryPlace,
+  LoggedTime,
+  Principal,
+  StateMachine,
+  Subscription,
+} from "../machine/mod.ts";

@@ -30,7 +30,7 @@ const SHOP: Grant = {
   scopes: [{ space: "", prefix: bytes("shop/") }, { space: "db", prefix: encodeTupleKey(["orders"]) }],
   tokenHash: undefined,
 };
-const NO_LEASES = () => [];
+const KEY_VALUE_STORE = true;
 const policyWith = (...grants: Grant[]) => new AccessPolicy({ grants, sha256 });
 
 Deno.test("without grants everybody is an admin, whatever he shows", () => {
@@ -161,10 +161,10 @@ Deno.test("who is limited to scopes reaches all keys there, by every way, and no
     { type: "QueryRequest", question: bytes("?"), mode: "leader" },
   );
   for (const request of inside) {
-    assertEquals(policy.refusalOf(SHOP, request, NO_LEASES), undefined, Deno.inspect(request));
+    assertEquals(policy.refusalOf(SHOP, request, KEY_VALUE_STORE), undefined, Deno.inspect(request));
   }
   for (const request of outside) {
-    assertEquals(policy.refusalOf(SHOP, request, NO_LEASES)?.code, "forbidden", Deno.inspect(request));
+    assertEquals(policy.refusalOf(SHOP, request, KEY_VALUE_STORE)?.code, "forbidden", Deno.inspect(request));
   }
   assertEquals(
     policy.refusalOf(SHOP, { type: "DataRequest", mode: "leader" })?.message,
@@ -183,7 +183,7 @@ Deno.test("a token for the tuples of one name is not for those of a longer name 
         space: "db",
         ranges: [{ from: key, before: Uint8Array.of(...key, 0), ...FULL_RANGE }],
       }),
-    ].map((request) => policy.refusalOf(SHOP, request, NO_LEASES)?.code);
+    ].map((request) => policy.refusalOf(SHOP, request, KEY_VALUE_STORE)?.code);
   assertEquals(codesFor(key), [undefined, undefined, undefined]);
   assertEquals(codesFor(other), ["forbidden", "forbidden", "forbidden"]);
 });
@@ -194,7 +194,7 @@ Deno.test("another state machine has no keys, so a token for some does nothing t
   const put = { type: "SubmitRequest", ...SESSION, command: Uint8Array.of(5, ...bytes("shop/"), 0) } as const;
   const question = questionOf("read", { space: "", ranges: [{ ...range("shop/", "shop0"), ...FULL_RANGE }] });
   for (const request of [put, question]) {
-    assertEquals(policy.refusalOf(SHOP, request, NO_LEASES), undefined);
+    assertEquals(policy.refusalOf(SHOP, request, KEY_VALUE_STORE), undefined);
     assertEquals(policy.refusalOf(SHOP, request)?.code, "forbidden");
     assertEquals(policy.refusalOf(WRITER, request), undefined);
   }
@@ -209,53 +209,18 @@ Deno.test("a token for some plain keys is for the locks with such names too", ()
     return [
       commandOf("atomic", { space, checks: [], mutations: [set] }),
       questionOf("read", { space, ranges: [{ from: key, before, ...FULL_RANGE }] }),
-    ].map((request) => policy.refusalOf(SHOP, request, NO_LEASES)?.code);
+    ].map((request) => policy.refusalOf(SHOP, request, KEY_VALUE_STORE)?.code);
   };
   assertEquals(codeFor("shop/till"), [undefined, undefined]);
   assertEquals(codeFor("shop"), ["forbidden", "forbidden"]);
   assertEquals(codeFor("shop/till", "other"), ["forbidden", "forbidden"]);
 });
 
-Deno.test("who is limited to scopes touches no lease that holds what is elsewhere", () => {
-  const policy = policyWith(SHOP);
-  const ways = (lease: number) => [
-    commandOf("renewLease", { lease }),
-    commandOf("endLease", { lease }),
-    commandOf("atomic", { space: "", checks: [], mutations: [{ ...mutation("set", "shop/1"), lease }] }),
-  ];
-  const held = new Map([[1, ["shop/a", "shop/b"]], [2, ["shop/a", "lock/b"]]]);
-  const pairsOfLease = (lease: number) =>
-    (held.get(lease) ?? []).map((key) => ({ space: "", key: bytes(key) }));
-  const codesFor = (lease: number) => {
-    return ways(lease).map((request) => policy.refusalOf(SHOP, request, pairsOfLease)?.code);
-  };
-  assertEquals(codesFor(1), [undefined, undefined, undefined]);
-  assertEquals(codesFor(2), ["forbidden", "forbidden", "forbidden"]);
-  assertEquals(codesFor(3), [undefined, undefined, undefined]);
-  held.set(3, Array.from({ length: 10_001 }, () => "shop/a"));
-  assertEquals(codesFor(3), ["forbidden", "forbidden", "forbidden"]);
-});
-
-Deno.test("all leases of a request share the limit of keys that are checked, and the refusal names it", () => {
-  const thousand = Array.from({ length: 1_000 }, () => ({ space: "", key: bytes("shop/a") }));
-  const refusalFor = (length: number) => {
-    const mutations = Array.from({ length }, (_, at) => ({ ...mutation("set", "shop/1"), lease: at + 1 }));
-    const request = commandOf("atomic", { space: "", checks: [], mutations });
-    return policyWith(SHOP).refusalOf(SHOP, request, () => thousand)?.message;
-  };
-  assertEquals(refusalFor(10), undefined);
-  assertEquals(
-    refusalFor(11),
-    `${SHOP.name} is limited to some keys, so the leases of one request may have 10000 keys, and these have more; ` +
-      "use fewer or smaller leases",
-  );
-});
-
 Deno.test("the end of a prefix of the largest bytes is the end of all keys", () => {
   const top: Grant = { ...SHOP, scopes: [{ space: "", prefix: Uint8Array.of(0xff, 0xff) }] };
   const read = (before: Uint8Array) =>
     questionOf("read", { space: "", ranges: [{ from: Uint8Array.of(0xff, 0xff), before, ...FULL_RANGE }] });
-  assertEquals(policyWith(top).refusalOf(top, read(NONE), NO_LEASES), undefined);
+  assertEquals(policyWith(top).refusalOf(top, read(NONE), KEY_VALUE_STORE), undefined);
 });
 
 Deno.test("new grants: who is as before stays current, who was changed or removed does not", () => {

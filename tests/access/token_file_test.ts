@@ -48,7 +48,7 @@ Deno.test("a wrong token file is refused with the place, and without what may be
   );
   assertEquals(
     messageOf(token('role = "read"') + token('role = "write"')),
-    't:5: tokens[2].name = "a" is the name of two tokens; give each its own',
+    't:5: tokens[2].name = "a" is used by two tokens with different rights; use the same role and scopes, or another name',
   );
   assertEquals(
     messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')),

@@ -142,7 +142,7 @@ tokenTest("drafty token remove takes no other token with it", async (folder, con
   for (const name of ["a", "b"]) {
     const { exitCode, err } = await run("token", "remove", name, "--config", config);
     assertEquals([exitCode, await namesIn(config)], [3, ["a", "b"]]);
-    assertStringIncludes(err, "remove it there by hand");
+    assertStringIncludes(err, "edit the file by hand");
   }
 });
 
@@ -185,3 +185,28 @@ tokenTest("a command that has to wait for the folder says so, and then goes on",
   assertStringIncludes(told, `waits: another program has locked the folder ${Deno.realPathSync(folder)}/ `);
   assertEquals([await removing, await namesIn(config)], [0, []]);
 });
+
+tokenTest(
+  "drafty token rotate keeps the name and rights, and the old token until --retire",
+  async (folder, config) => {
+    const token = (...words: string[]) => run("token", ...words, "--config", config);
+    const grants = () => parseTokenFile(Deno.readTextFileSync(`${folder}/tokens.toml`), "tokens.toml");
+    await token("add", "shop", "--role", "write", "--prefix", "shop/");
+    await token("add", "backup", "--role", "read", "--certificate");
+    const [shop, backup] = grants();
+    assertEquals((await token("rotate", "shop", "--retire")).exitCode, 1);
+    assertEquals((await token("rotate", "backup")).exitCode, 1);
+    assertEquals((await token("rotate", "shop", "--role", "read")).exitCode, 2);
+    assertEquals((await token("remove", "shop", "--retire")).exitCode, 2);
+
+    const secret = new TextEncoder().encode((await token("rotate", "shop")).out.trim());
+    const rotated = { ...shop, tokenHash: new Uint8Array(await crypto.subtle.digest("SHA-256", secret)) };
+    assertEquals<unknown>(grants(), [shop, backup, rotated]);
+    await token("rotate", "shop", "--retire");
+    assertEquals<unknown>(grants(), [backup, rotated]);
+
+    await token("rotate", "shop");
+    await token("remove", "shop");
+    assertEquals(grants(), [backup]);
+  },
+);

@@ -6,7 +6,14 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ByteWriter, STORE_COMMANDS } from "../../packraft/mod.ts";
-import { connect, DraftyClient, ForbiddenError, openKv, UnauthenticatedError } from "../../src/client/mod.ts";
+import {
+  connect,
+  DraftyClient,
+  ForbiddenError,
+  openKv,
+  RefusedError,
+  UnauthenticatedError,
+} from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/gateways/mod.ts";
 import { databaseIdOf } from "../../src/gateways/kv_connect/mod.ts";
@@ -14,6 +21,7 @@ import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { resultIn } from "../kv/store_commands.ts";
 import { bytesOf, SET_A, WATCH_A } from "./door.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 
@@ -111,11 +119,11 @@ testOnProcesses(
     await partly.put("part/own", "v", { lease: own });
     await own.end();
     assertEquals(await shop.get("part/own"), undefined);
-    await assertRejects(() => partly.put("part/b", "v", { lease }), ForbiddenError);
+    await assertRejects(() => partly.put("part/b", "v", { lease }), RefusedError);
     const ending = new ByteWriter();
     ending.raw(Uint8Array.of(0, STORE_COMMANDS.endLease.number));
     STORE_COMMANDS.endLease.schema.write(ending, { lease: lease.id });
-    await assertRejects(() => part.submit(ending.finish()), ForbiddenError);
+    assertEquals(resultIn((await part.submit(ending.finish())).result).refusal, "notLeaseOwner");
     assertEquals((await shop.get("guarded"))?.text, "v");
     await (await partly.lock("part/lock")).release();
     await assertRejects(() => partly.lock("lock"), ForbiddenError);

@@ -41,7 +41,7 @@ Deno.test("the store does what decodeCommand() reads, and nothing else", () => {
     const data = encodeCommand(command);
     const changed = data.slice(0, cut ?? data.length);
     changed[16 + at % 40] = byte;
-    const session = new Uint8Array(18);
+    const session = new Uint8Array(19);
     const machine = new KeyValueMachine();
     const result = [...machine.apply(changed, place)];
     const isUnderstood = isCommand(Uint8Array.of(...session, ...changed));
@@ -66,7 +66,7 @@ Deno.test("keys and values over their limits are no commands", () => {
     const result = new KeyValueMachine().apply(command, place);
     assertEquals([...result], isRight ? [] : NOT_UNDERSTOOD, `${key} ${value}`);
     assertEquals(
-      isCommand(Uint8Array.of(...new Uint8Array(18), ...command.subarray(0, 2_100))),
+      isCommand(Uint8Array.of(...new Uint8Array(19), ...command.subarray(0, 2_100))),
       isRight && value === 0,
     );
   }
@@ -88,6 +88,9 @@ Deno.test("digest differs when any field of a write differs, or its result", () 
     command,
     { ...command, kind: "delete", value: NO_VALUE },
     { ...command, sequence: 6 },
+    { ...command, principal: { name: "a", isAdmin: false } },
+    { ...command, principal: { name: "a", isAdmin: true } },
+    { ...command, principal: { name: "b", isAdmin: true } },
     { ...command, sequence: 5 + 2 ** 32 },
     { ...command, clientId: command.clientId.map((byte, i) => i === 0 ? 1 : byte) },
     { ...command, key: command.key.slice(1) },

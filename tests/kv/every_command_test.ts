@@ -19,18 +19,18 @@ function namesWhere(isSo: (command: Uint8Array) => boolean): string[] {
 Deno.test("a token may send each command for its own keys, and for no others (src/access/request_rights.ts)", () => {
   const isRefusedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
     const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
-    const leased = () => [{ space: "", key: bytes("k") }];
     return lackFor(
       { name: "w", role: "write", scopes },
       { type: "SubmitRequest", ...session, command },
-      leased,
+      true,
     ) !==
       undefined;
   };
   const own = isRefusedFor([{ space: "", prefix: bytes("k") }, { space: "db", prefix: bytes("") }]);
   const other = isRefusedFor([{ space: "", prefix: bytes("z") }]);
   assertEquals(namesWhere(own), ["advanceVersion"]);
-  assertEquals(namesWhere((command) => !other(command)), ["grantLease"]);
+  // Lease commands name no key. The store checks their owner (tests/access/ownership_test.ts).
+  assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "endLease"]);
 });
 
 Deno.test("drafty log has words for each command (src/kv/command_text.ts)", () => {

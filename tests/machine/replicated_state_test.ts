@@ -373,7 +373,13 @@ Deno.test("a machine may copy the place of a command: it is plain data, and has 
   const apply = (_: Uint8Array, place: CommandPlace) => Uint8Array.of(places.push({ ...place }));
   const state = new ReplicatedState(Object.assign(new Obedient(), { apply }));
   state.apply({ ...entryOf(1, "a"), headers: encodeTimeStamp({ timeMs: 7, passedMs: 5 }) });
-  assertEquals(places, [{ index: 1, timeMs: 7, elapsedMs: 5, digest: digestOf(encoder.encode("a")) }]);
+  assertEquals(places, [{
+    index: 1,
+    timeMs: 7,
+    elapsedMs: 5,
+    digest: digestOf(encoder.encode("a")),
+    principal: undefined,
+  }]);
 });
 
 Deno.test("results are compared even if the digest of a machine is no number", () => {

@@ -147,7 +147,10 @@ Deno.test("docs/protocol.md gives the fields of a command in their order", () =>
       const value: unknown = Reflect.get(logged, name);
       if (typeof value === "number") writer.varint(value);
       else if (value instanceof Uint8Array) writer.raw(value);
-      else throw new Error(`a command has no ${name}`);
+      else if (name === "identity") writer.text(logged.principal?.name ?? "", 64);
+      else if (name === "isAdmin") {
+        if (logged.principal !== undefined) writer.u8(Number(logged.principal.isAdmin));
+      } else throw new Error(`a command has no ${name}`);
     }
     assertEquals(writer.finish(), bytes);
   }

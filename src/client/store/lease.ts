@@ -92,7 +92,7 @@ export class Lease implements AsyncDisposable {
 
   /** Says that somebody relies on the lease from now on. Rejects with a `RefusedError` if it has ended. */
   async relyOn(signal: AbortSignal): Promise<void> {
-    // At least once: any writer may end a lease that has no keys yet, and such an end may still be on its way. A read
+    // At least once: an admin may have revoked the lease, and that command may still be in flight. A read
     // can overtake it, a write cannot.
     do await this.#renewOnce({ signal }); while (!this.isAlive);
     this.#isReliedOn = true;

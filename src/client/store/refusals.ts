@@ -20,6 +20,7 @@ const REFUSALS: Readonly<Record<AtomicResult["refusal"], string>> = {
   tooManyRanges: "it deletes too many ranges; give ten at most",
   tooManySpaces: "there are too many databases",
   tooManyLeases: "there are too many leases",
+  notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
 };
 
 export function refusedBy({ refusal, mutation }: AtomicResult): RefusedError {
