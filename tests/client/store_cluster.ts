@@ -36,7 +36,7 @@ export class StoreCluster implements AsyncDisposable {
   }
 
   startNode(): FakeServer {
-    const node = new FakeServer((request) => this.intercept?.(request) ?? this.#answer(request));
+    const node = new FakeServer((request) => this.intercept?.(request) ?? this.respond(request));
     this.nodes.push(node);
     return node;
   }
@@ -56,7 +56,7 @@ export class StoreCluster implements AsyncDisposable {
     return { index: ++this.index, timeMs: this.timeMs, elapsedMs: this.elapsedMs };
   }
 
-  #answer(request: ClientRequest): Reply {
+  respond(request: ClientRequest): Reply {
     const seen = { appliedIndex: this.index, isAgeKnown: true, ageMs: 0 };
     switch (request.type) {
       case "PingRequest":

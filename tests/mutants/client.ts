@@ -1,0 +1,99 @@
+/** Bugs in the client's lock queue and lease deadline. */
+import type { SourceMutant } from "../../tools/source_mutants.ts";
+
+const LOCK = { file: "src/client/store/lock.ts", test: "tests/client/lock_model_test.ts" };
+const LEASE = { file: "src/client/store/lease.ts", test: "tests/client/lease_model_test.ts" };
+const LOCK_LEASE = { file: LEASE.file, test: LOCK.test };
+
+export default [
+  {
+    name: "a waiter takes the lock when its predecessor leaves",
+    ...LOCK,
+    find: "await this.#waitForChange(beforeIt.key, version, signal);",
+    replace: "await this.#waitForChange(beforeIt.key, version, signal); if (!signal.aborted) return true;",
+  },
+  {
+    name: "a waiter that gives up stays in the queue",
+    ...LOCK,
+    find: "if (!isHeld) await this.#leave(lease);",
+    replace: "",
+  },
+  {
+    name: "a waiter with a signal ignores its timeout",
+    ...LOCK,
+    find: "AbortSignal.any([limit.signal, signal])",
+    replace: "signal",
+  },
+  {
+    name: "a waiter misses a release between its read and its watch",
+    ...LOCK,
+    find: "(beforeIt.key, version, signal)",
+    replace: "(beforeIt.key, 0, signal)",
+  },
+  {
+    name: "a waiter whose lease expired fails instead of queueing again",
+    ...LOCK,
+    find: "if (lease.signal.aborted || isOver(error)) return undefined;",
+    replace: "",
+  },
+  {
+    name: "a new holder does not confirm its lease",
+    ...LOCK,
+    find: "lease.relyOn(signal)",
+    replace: "Promise.resolve()",
+  },
+  {
+    name: "close() leaves locks to expire",
+    ...LOCK,
+    find: "this.#calls.lockLeases.add(lease.id);",
+    replace: "",
+  },
+  {
+    name: "a lock is returned after a renewal that is already too old",
+    ...LOCK_LEASE,
+    find: "while (!this.isAlive)",
+    replace: "while (false)",
+  },
+  {
+    name: "a lock's signal is not aborted at the deadline",
+    ...LOCK_LEASE,
+    find: "this.#isReliedOn = true;",
+    replace: "",
+  },
+  {
+    name: "the first deadline counts from the response",
+    ...LEASE,
+    find: "sinceMs + ttlMs *",
+    replace: "calls.platform.now() + ttlMs *",
+  },
+  {
+    name: "a renewal's deadline counts from the response",
+    ...LEASE,
+    find: "sinceMs + this.ttlMs *",
+    replace: "this.#calls.platform.now() + this.ttlMs *",
+  },
+  {
+    name: "the deadline has no margin for clock drift",
+    ...LEASE,
+    find: "TRUSTED_PART = 0.85",
+    replace: "TRUSTED_PART = 1",
+  },
+  {
+    name: "isAlive relies on the timer",
+    ...LEASE,
+    find: " && this.#calls.platform.now() < this.#trustedUntilMs",
+    replace: "",
+  },
+  {
+    name: "the renewal interval counts from the response",
+    ...LEASE,
+    find: "askedMs + this.ttlMs / RENEWALS - platform.now()",
+    replace: "this.ttlMs / RENEWALS",
+  },
+  {
+    name: "a rejected renewal is ignored",
+    ...LEASE,
+    find: "error instanceof RefusedError",
+    replace: "false",
+  },
+] satisfies SourceMutant[];
