@@ -80,6 +80,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   snapshotFailed: "warn",
   snapshotRefused: "warn",
   logUnreadable: "warn",
+  clockJump: "warn",
   snapshotUnreadable: "warn",
   superseded: "warn",
   transferFailed: "warn",

@@ -9,10 +9,21 @@
 import { mixed, mixText, scrambled } from "../machine/digests.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 
+/**
+ * Records that wall-clock time had reached `timeMs` before it moved back. Keys written before `beforeVersion` that had
+ * expired by then stay expired while they wait for removal.
+ */
+export interface ExpiryCutoff {
+  readonly beforeVersion: number;
+  readonly timeMs: number;
+}
+
 /** A moment in the life of a store. Whatever ended before it is gone. */
 export interface Moment {
   readonly timeMs: number;
   readonly elapsedMs: number;
+  /** Oldest first. Almost always empty. */
+  readonly cutoffs: readonly ExpiryCutoff[];
   /** The version of the entry that led to this moment: its log index plus the version offset. */
   readonly index: number;
 }

@@ -2,12 +2,12 @@
  * The pairs that expire, and which of them is next. They are few compared with all pairs, so each end is an object.
  *
  * Pairs expire in the same order on every node, even on one that has its state from a snapshot: by time, then by
- * version, then by key.
+ * version, then by key. Keys that expired before the wall clock moved back come first.
  *
  * @module
  */
 import { Heap, type HeapItem } from "./heap.ts";
-import type { Lease, Moment } from "./leases.ts";
+import type { ExpiryCutoff, Lease, Moment } from "./leases.ts";
 
 /** What ends a pair: `atMs` of the wall clock, `atMs` of elapsed time, or the end of a lease. */
 export const WALL_CLOCK = 1, ELAPSED = 2, LEASE = 3;
@@ -37,10 +37,24 @@ export class PairEnd implements EndSpec, HeapItem {
     this.lease = lease;
   }
 
+  /** The position of the first cutoff that covers this wall-clock expiry; `cutoffs.length` if none does. */
+  cutoffRank(cutoffs: readonly ExpiryCutoff[]): number {
+    let rank = 0;
+    for (const { beforeVersion, timeMs } of cutoffs) {
+      if (this.version < beforeVersion && this.atMs <= timeMs) break;
+      rank++;
+    }
+    return rank;
+  }
+
+  isCutOff(cutoffs: readonly ExpiryCutoff[]): boolean {
+    return this.cutoffRank(cutoffs) < cutoffs.length;
+  }
+
   isPast(now: Moment): boolean {
     switch (this.kind) {
       case WALL_CLOCK:
-        return this.atMs <= now.timeMs;
+        return this.atMs <= now.timeMs || this.isCutOff(now.cutoffs);
       case ELAPSED:
         return this.atMs <= now.elapsedMs;
       default:
@@ -57,6 +71,11 @@ interface Records {
 
 /** The ends of all pairs of a space. */
 export class PairEnds {
+  /**
+   * Part of the wall-clock heap's order. Appending a cutoff needs no reordering, because it covers exactly the earliest
+   * of the keys not covered yet. The list may be cleared only when it covers no key.
+   */
+  cutoffs: readonly ExpiryCutoff[] = [];
   readonly #compare: (a: PairEnd, b: PairEnd) => number;
   readonly #byWallClock: Heap<PairEnd>;
   readonly #byElapsed: Heap<PairEnd>;
@@ -70,13 +89,16 @@ export class PairEnds {
     this.#records = records;
     this.#compare = (a, b) =>
       a.atMs - b.atMs || a.version - b.version || records.compareRecords(a.record, b.record);
-    this.#byWallClock = new Heap(this.#compare);
+    this.#byWallClock = new Heap((a, b) =>
+      a.cutoffRank(this.cutoffs) - b.cutoffRank(this.cutoffs) || this.#compare(a, b)
+    );
     this.#byElapsed = new Heap(this.#compare);
   }
 
   /** The earliest end by the wall clock, and the earliest by elapsed time; Infinity if there is none. */
   get dueTimeMs(): number {
-    return this.#byWallClock.first?.atMs ?? Infinity;
+    const { first } = this.#byWallClock;
+    return first?.isCutOff(this.cutoffs) ? 0 : first?.atMs ?? Infinity;
   }
 
   get dueElapsedMs(): number {

@@ -7,7 +7,7 @@
 import { MAX_SPACES } from "../../packraft/mod.ts";
 import { digestOf } from "../machine/digests.ts";
 import { copyBytesOf } from "./captures.ts";
-import type { Lease } from "./leases.ts";
+import type { ExpiryCutoff, Lease } from "./leases.ts";
 import type { OldData } from "./old_data.ts";
 import { PairStore } from "./pair_store.ts";
 import type { Watches } from "./watches.ts";
@@ -136,6 +136,14 @@ export class Spaces {
     this.#size -= space.size;
     this.#due = undefined;
     return space.pairs.size;
+  }
+
+  /** Databases created later don't need the cutoffs: all their keys are newer. */
+  setCutoffs(cutoffs: readonly ExpiryCutoff[]): void {
+    for (const space of [this.native, ...this.#named.values()]) {
+      space.pairs.ends.cutoffs = cutoffs;
+      this.recount(space);
+    }
   }
 
   /** A snapshot takes the place of all spaces. */

@@ -6,7 +6,7 @@
  */
 import type { EntryPlace, LoggedTime } from "../machine/mod.ts";
 import { mixed, scrambled } from "../machine/digests.ts";
-import { Leases, type Moment } from "./leases.ts";
+import { type ExpiryCutoff, Leases, type Moment } from "./leases.ts";
 import type { OldData } from "./old_data.ts";
 import type { PairEnd, PairEnds } from "./pair_ends.ts";
 import type { PairStore } from "./pair_store.ts";
@@ -25,10 +25,12 @@ export class KeyValueState {
   #timeMs = 0;
   #elapsedMs = 0;
   #index = 0;
-  /** The three values above as one object. Made on demand, because most writes do not need it. */
+  #cutoffs: readonly ExpiryCutoff[] = [];
+  /** The values above as one object. Made on demand, because most writes do not need it. */
   #now: Moment | undefined;
   /** The digest of both times. They change once for a batch, and the digest is asked for after each command. */
   #timeDigest = 0;
+  #cutoffsDigest = 0;
 
   /**
    * @param hashSeed a number that clients do not know
@@ -41,17 +43,25 @@ export class KeyValueState {
 
   /** Whatever ended before this moment is gone, even if its memory has not been freed yet. */
   get now(): Moment {
-    return this.#now ??= { timeMs: this.#timeMs, elapsedMs: this.#elapsedMs, index: this.#index };
+    return this.#now ??= {
+      timeMs: this.#timeMs,
+      elapsedMs: this.#elapsedMs,
+      index: this.#index,
+      cutoffs: this.#cutoffs,
+    };
   }
 
   get digest(): number {
     const offsetDigest = this.versionOffset === 0 ? 0 : scrambled(mixed(1, this.versionOffset));
-    return (offsetDigest + this.spaces.digest + this.leases.digest + this.#timeDigest) >>> 0;
+    return (offsetDigest + this.spaces.digest + this.leases.digest + this.#timeDigest +
+      this.#cutoffsDigest) >>> 0;
   }
 
   /** When something must be removed that no write removes. */
   get due(): LoggedTime | undefined {
-    const timeMs = this.spaces.dueTimeMs;
+    const { dueTimeMs } = this.spaces;
+    // Expired keys stay due even if the next entry moves the time back.
+    const timeMs = dueTimeMs <= this.#timeMs ? 0 : dueTimeMs;
     const elapsedMs = Math.min(this.spaces.dueElapsedMs, this.leases.first?.dueMs ?? Infinity);
     return Math.min(timeMs, elapsedMs) === Infinity ? undefined : { timeMs, elapsedMs };
   }
@@ -66,9 +76,28 @@ export class KeyValueState {
     this.#index = index + this.versionOffset;
     this.#now = undefined;
     if (timeMs === this.#timeMs && elapsedMs === this.#elapsedMs) return;
+    this.#updateCutoffs(timeMs);
     this.#timeMs = timeMs;
     this.#elapsedMs = elapsedMs;
     this.#timeDigest = timeMs + elapsedMs > 0 ? scrambled(mixed(mixed(0, timeMs), elapsedMs)) : 0;
+  }
+
+  /** Expired keys are removed in batches, so some may remain when the time moves back. They must not reappear. */
+  #updateCutoffs(nextTimeMs: number): void {
+    if (this.#cutoffs.length > 0 && this.spaces.dueTimeMs > 0) this.setCutoffs([]);
+    if (nextTimeMs < this.#timeMs && this.spaces.dueTimeMs <= this.#timeMs) {
+      this.setCutoffs([...this.#cutoffs, { beforeVersion: this.#index, timeMs: this.#timeMs }]);
+    }
+  }
+
+  setCutoffs(cutoffs: readonly ExpiryCutoff[]): void {
+    this.#cutoffs = cutoffs;
+    this.#now = undefined;
+    this.#cutoffsDigest = cutoffs.reduce(
+      (digest, { beforeVersion, timeMs }) => scrambled(mixed(mixed(digest, beforeVersion), timeMs)),
+      0,
+    );
+    this.spaces.setCutoffs(cutoffs);
   }
 
   /**

@@ -5,7 +5,7 @@
  * ```
  * the first page
  *   0      varint version (2), time and elapsed time up to which what is past is gone, number of leases, number of spaces,
- *          version offset
+ *          version offset; then, to the end of the page, each expiry cutoff: varint beforeVersion, wall-clock time
  *
  * pages of leases, in the order in which they were granted, until all leases are there
  *   0   4  number of leases in this page, from 1
@@ -35,7 +35,7 @@ import {
   PackraftError,
   PAIR,
 } from "../../packraft/mod.ts";
-import { Lease, type Leases } from "./leases.ts";
+import { type ExpiryCutoff, Lease, type Leases } from "./leases.ts";
 import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./pair_ends.ts";
 import type { PairStore, SeenPair } from "./pair_store.ts";
 import type { KeyValueState } from "./state.ts";
@@ -53,7 +53,16 @@ export function* pagesOf({ spaces, leases, now, versionOffset }: KeyValueState):
   try {
     const all = leases.all();
     const dueMs = all.map((lease) => lease.dueMs); // the other fields cannot change meanwhile
-    yield pageOf([VERSION, now.timeMs, now.elapsedMs, all.length, captured.length, versionOffset]);
+    const cutoffs = now.cutoffs.flatMap(({ beforeVersion, timeMs }) => [beforeVersion, timeMs]);
+    yield pageOf([
+      VERSION,
+      now.timeMs,
+      now.elapsedMs,
+      all.length,
+      captured.length,
+      versionOffset,
+      ...cutoffs,
+    ]);
     yield* itemPages(all.entries(), (writer, [place, { id, owner, ttlMs }]) => {
       writer.varint(id);
       writer.varint(ttlMs);
@@ -124,7 +133,9 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   state.advance({ timeMs: head.varint(), elapsedMs: head.varint(), index: 0 });
   const [leaseCount, spaceCount] = [head.varint(), head.varint()];
   state.versionOffset = head.varint();
-  requireEnd(head);
+  const cutoffs: ExpiryCutoff[] = [];
+  while (head.remaining > 0) cutoffs.push({ beforeVersion: head.varint(), timeMs: head.varint() });
+  state.setCutoffs(cutoffs);
   loadItems(leaseCount, next, (reader) => loadLease(reader, state.leases));
   for (let i = 0; i < spaceCount; i++) loadSpace(next, state);
 }
@@ -137,7 +148,7 @@ function loadLease(reader: ByteReader, leases: Leases): void {
   leases.add(lease);
 }
 
-function loadSpace(next: () => Uint8Array, { spaces, leases }: KeyValueState): void {
+function loadSpace(next: () => Uint8Array, { spaces, leases, now }: KeyValueState): void {
   const head = new ByteReader(next());
   const name = head.text(MAX_SPACE_NAME_BYTES);
   const [digest, size] = [head.varint(), head.varint()];
@@ -145,6 +156,7 @@ function loadSpace(next: () => Uint8Array, { spaces, leases }: KeyValueState): v
   const space = spaces.open(name);
   if (space === undefined || space.pairs.size > 0 || size === 0) throw malformed(`a wrong space "${name}"`);
   const { pairs } = space;
+  pairs.ends.cutoffs = now.cutoffs;
   loadItems(size, next, (reader, page) => loadPair(reader, page, pairs, leases), (page, count) => {
     pairs.beginPage(page, count);
   });

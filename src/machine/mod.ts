@@ -31,6 +31,7 @@ export {
 } from "./sessions.ts";
 export { lastAppliedIn } from "./snapshot_pages.ts";
 export {
+  CLOCK_JITTER_MS,
   type CommandPlace,
   type EntryPlace,
   type LoggedTime,

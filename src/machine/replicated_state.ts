@@ -37,7 +37,7 @@ import {
   readSessions,
   sessionPages,
 } from "./snapshot_pages.ts";
-import { type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
+import { CLOCK_JITTER_MS, type LoggedTime, NO_TIME, type StateMachine } from "./state_machine.ts";
 
 /** This many commands or reads are prepared together: what they need fits into the fast memory of a processor. */
 export const PREPARED_AT_ONCE = 64;
@@ -240,10 +240,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     }
   }
 
-  /** Each leader says what it knows: clocks may have gone back since the last one did, but time never does. */
+  /** Wall-clock time follows corrected clocks back; otherwise a brief jump ahead would keep expiring new keys. */
   protected timeAfter({ timeMs, passedMs }: TimeStamp): LoggedTime {
+    const isSetBack = timeMs > 0 && timeMs < this.#time.timeMs - CLOCK_JITTER_MS;
     return {
-      timeMs: Math.max(this.#time.timeMs, timeMs),
+      timeMs: isSetBack ? timeMs : Math.max(this.#time.timeMs, timeMs),
       elapsedMs: Math.min(this.#time.elapsedMs + passedMs, Number.MAX_SAFE_INTEGER),
     };
   }

@@ -13,13 +13,19 @@
  * @module
  */
 
-/** What leaders have logged of time. Neither ever goes back, whoever leads and whatever clocks do. */
+/** The time that leaders have written to the log. */
 export interface LoggedTime {
-  /** What the wall clocks of a majority had reached, in ms since 1970; 0 while that is not known. */
+  /**
+   * The wall-clock time that a majority of the voters had reached, in ms since 1970; 0 until known. Not monotonic: it
+   * follows clocks that are set back.
+   */
   readonly timeMs: number;
-  /** How much time has passed while somebody led, since the cluster was born: no clock that is set changes it. */
+  /** The total time for which the cluster has had a leader. Monotonic, and unaffected by setting a clock. */
   readonly elapsedMs: number;
 }
+
+/** Clock readings jitter with network delay. `timeMs` pauses instead of following a step back of at most this size. */
+export const CLOCK_JITTER_MS = 1_000;
 
 /** As it is before anything is logged. */
 export const NO_TIME: LoggedTime = { timeMs: 0, elapsedMs: 0 };

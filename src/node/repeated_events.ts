@@ -17,6 +17,8 @@ export function repeatedKindOf(event: ReplicaEvent): string | undefined {
       return `entries of ${event.from}: ${event.reason}`;
     case "snapshotRefused":
       return `snapshot of ${event.from}`;
+    case "clockJump":
+      return `clock jump ${event.direction}`;
     case "logUnreadable":
     case "snapshotUnreadable":
     case "snapshotFailed":

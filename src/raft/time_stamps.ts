@@ -4,8 +4,7 @@
  *
  * **The time of day** is what the clocks of a majority of the voters have reached. Each node says with every message
  * what its clock shows. So no leader has to be right. Otherwise a leader in the year 2100 would end everything that
- * expires, for ever, since time does not go back (`src/machine/replicated_state.ts` sees to that). While too few clocks
- * are known, the log gets no time of day.
+ * expires. While too few clocks are known, the log gets no time of day.
  *
  * **How much time has passed** counts only while somebody leads, by clocks that nobody sets: what ends after some
  * number of seconds must not end before its holder could have asked for more. Each stamp says how much time has passed

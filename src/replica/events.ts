@@ -4,10 +4,12 @@
  * @module
  */
 import type { WriteObstacle } from "../../packraft/mod.ts";
+import type { ClockJump } from "./clock_jumps.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
 export type ReplicaEvent =
   | RaftEvent
+  | ClockJump
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
   /** A snapshot that was not what its sender had announced, or for which there is no room. */

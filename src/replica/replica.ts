@@ -31,6 +31,7 @@ import type { EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_pace.ts";
 import type { ReplicaRequest } from "./asked.ts";
 import { Backlog } from "./backlog.ts";
+import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { requireSoundState } from "./fatal_events.ts";
 import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
@@ -63,6 +64,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   readonly #pace: ApplyPace;
   readonly #succession = new Succession();
   readonly #timePassing: TimePassing;
+  readonly #clockJumps: ClockJumpDetector;
   #backlog: Backlog | undefined;
   #isStopping = false;
   /** The time that has passed, and the node's clock when it was told last. */
@@ -90,6 +92,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#pace = new ApplyPace(options.maxCommandsAtOnce);
     this.#noteRestored();
     this.#timePassing = new TimePassing(this.#raft, store);
+    this.#clockJumps = new ClockJumpDetector(store.time);
     this.#batches = new DurableBatches(storage, output);
     this.#snapshots = new SnapshotWork({
       node: options.raft.id,
@@ -114,7 +117,11 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       hasRoomForAnswers: () => output.hasRoomForAnswers?.() ?? true,
       isTurnLong: this.#isTurnLong,
       hostFacts: options.hostFacts ?? (() => NO_HOST),
-      snapshotWarnings: () => [...this.#snapshots.warnings, ...this.#receiving.warningsAt(store.lastApplied)],
+      warnings: () => [
+        ...this.#snapshots.warnings,
+        ...this.#receiving.warningsAt(store.lastApplied),
+        ...this.#clockJumps.warnings(this.#nowMs),
+      ],
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
       answer: (asker, responses) => output.answer(asker, responses),
       subscribed: (asker, news) => {
@@ -396,6 +403,8 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         if (result?.kind === "done" && result.index === this.store.versionAt(index)) executedCount++;
         stateHashes.push(this.#store.digest);
       });
+      const jump = this.#clockJumps.observe(entry, this.#store.time, this.#nowMs);
+      if (jump !== undefined) this.#output.tell(jump);
     }
     const tookMs = (this.#output.now?.() ?? 0) - beganMs;
     this.#pace.note(executedCount, tookMs);

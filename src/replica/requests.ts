@@ -37,7 +37,7 @@ export interface RequestsOptions<Asker> extends Omit<RequestDesk<Asker>, "nextTo
   readonly hasRoomForAnswers: () => boolean;
   readonly isTurnLong: () => boolean;
   readonly hostFacts: () => HostFacts;
-  readonly snapshotWarnings: () => readonly string[];
+  readonly warnings: () => readonly string[];
   readonly requestSnapshot: (asker: Asker) => void;
   readonly subscribed: (asker: Asker, news: NewsStream) => void;
 }
@@ -130,7 +130,7 @@ export class Requests<Asker> {
       writeObstacle: this.#options.writeObstacle(),
       warnings: [
         ...this.#options.hostFacts().warnings,
-        ...this.#options.snapshotWarnings(),
+        ...this.#options.warnings(),
         ...findingsOf(this.#raft, this.#options.store),
       ],
       oldestWrite: this.writes.oldest,

@@ -5,6 +5,7 @@
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
 import { lastIndexOf, type Recall } from "../raft/mod.ts";
+import { formatClockJump } from "./clock_jumps.ts";
 import type { ReplicaEvent } from "./events.ts";
 
 const MAX_SHOWN_BYTES = 40;
@@ -228,6 +229,8 @@ export function sentenceOfEvent(event: ReplicaEvent): string {
       return `has taken no snapshot: ${event.reason}`;
     case "snapshotRefused":
       return `refuses the snapshot that node ${event.from} sends, until it is tried again: ${event.reason}`;
+    case "clockJump":
+      return `detects that ${formatClockJump(event)}`;
     case "logUnreadable":
       return `cannot read old entries of its log, and sends a snapshot in their place; check its disk: ${event.reason}`;
     case "snapshotUnreadable":

@@ -6,6 +6,7 @@
  */
 import type { ReplicatedState } from "../machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
+import { isClockJump } from "./clock_jumps.ts";
 
 /** At most one such entry in this time, whatever is due: each costs every node a sync. */
 const LEAST_GAP_MS = 20;
@@ -15,11 +16,20 @@ const LEAST_GAP_MS = 20;
  */
 const UNLOGGED_MS = 5_000;
 const UNLOGGED_PART = 0.1;
+/**
+ * A new leader logs sooner: after a quarter of its tenure so far. Otherwise leaders that always restart before their
+ * first such entry would keep a TTL from ever running out.
+ */
+const UNLOGGED_TENURE_RATIO = 0.25;
+const MIN_UNLOGGED_MS = 250;
+const CLOCK_CHECK_INTERVAL_MS = 1_000;
 
 export class TimePassing {
   readonly #raft: RaftServer;
   readonly #store: ReplicatedState;
   #loggedMs = -Infinity;
+  #leaderSinceMs = Infinity;
+  #clockCheckedMs = -Infinity;
 
   constructor(raft: RaftServer, store: ReplicatedState) {
     this.#raft = raft;
@@ -28,9 +38,19 @@ export class TimePassing {
 
   /** Writes down the time if something is due. */
   maybeLog(nowMs: number): void {
-    if (this.dueMs(nowMs) > nowMs) return;
+    this.#leaderSinceMs = this.#raft.isLeader ? Math.min(this.#leaderSinceMs, nowMs) : Infinity;
+    if (this.dueMs(nowMs) > nowMs && !this.#checkForClockJump(nowMs)) return;
     this.#loggedMs = nowMs;
     this.#raft.step({ kind: "logTime" });
+  }
+
+  /** Lets an idle cluster follow and report a jump without waiting for the next write. */
+  #checkForClockJump(nowMs: number): boolean {
+    if (!this.#raft.isLeader || nowMs < this.#clockCheckedMs + CLOCK_CHECK_INTERVAL_MS) return false;
+    this.#clockCheckedMs = nowMs;
+    const { time, lastApplied } = this.#store;
+    const { timeMs, passedMs } = this.#raft.timeStamp;
+    return lastApplied === this.#raft.lastLogIndex && isClockJump(time.timeMs, timeMs, passedMs);
   }
 
   /** When to log the time; `Infinity` if that is not this node's job, or something is being written. */
@@ -42,7 +62,12 @@ export class TimePassing {
     if (due.timeMs === Infinity && due.elapsedMs === Infinity) return Infinity;
     const { timeMs, passedMs } = this.#raft.timeStamp;
     const leftMs = due.elapsedMs - time.elapsedMs;
-    const unloggedMs = Math.min(leftMs, Math.max(UNLOGGED_MS, leftMs * UNLOGGED_PART));
+    const loggedTenureMs = nowMs - passedMs - this.#leaderSinceMs;
+    const unloggedMs = leftMs === Infinity ? Infinity : Math.min(
+      leftMs,
+      Math.max(UNLOGGED_MS, leftMs * UNLOGGED_PART),
+      Math.max(MIN_UNLOGGED_MS, Math.floor(loggedTenureMs * UNLOGGED_TENURE_RATIO)),
+    );
     const missingMs = Math.min(due.timeMs - timeMs, unloggedMs - passedMs);
     return Math.max(nowMs + missingMs, this.#loggedMs + LEAST_GAP_MS);
   }

@@ -262,6 +262,7 @@ export class Checker {
       return;
     }
     this.#applied[entry.index - 1] = { entry, digest };
+    this.times.applied(entry);
     this.store.applied(entry, result);
     if (result === undefined || result.kind === "stale" || result.kind === "invalid") return;
     if (result.index !== entry.index) return; // answered from the session: not executed now

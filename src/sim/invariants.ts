@@ -115,7 +115,11 @@ export const INVARIANTS = {
     source: "drafty",
     says: "whoever watches keys is told what happens to them: in order, once, whichever node tells",
   },
-  "time-goes-on": { source: "drafty", says: "the time that state machines are told never goes back" },
+  "time-goes-on": { source: "drafty", says: "elapsed time never decreases" },
+  "time-follows-clocks": {
+    source: "drafty",
+    says: "replicated wall-clock time follows the clocks of a majority, also when they are set back",
+  },
   "time-passes-once": {
     source: "drafty",
     says:

@@ -22,6 +22,7 @@ import {
 import type { NodeId } from "../raft/mod.ts";
 import type { ClientWorld, SimClient } from "./client.ts";
 import type { Random } from "../platform/virtual/random.ts";
+import { BEGINNING_MS, WRONG_BY_MS } from "../platform/virtual/wall_clock.ts";
 import { type StoreJudge, WatchJudge } from "./store_judge.ts";
 import type { ModelChange } from "./store_model.ts";
 
@@ -155,6 +156,10 @@ export class StoreClient {
   #anyEnd(): Partial<Mutation> {
     const dice = this.#random.next();
     if (dice < 0.2) return { ttlMs: Math.ceil(this.#random.between(100, 5_000)) };
+    // Within the error of the simulated clocks, so that clock steps cross the deadline in both directions.
+    if (dice > 0.85) {
+      return { expiresAtMs: BEGINNING_MS + Math.ceil(this.#random.between(-WRONG_BY_MS, WRONG_BY_MS)) };
+    }
     return dice < 0.4 ? { lease: this.#lease } : {};
   }
 

@@ -20,7 +20,7 @@ import {
   STORE_COMMANDS,
   timeStampIn,
 } from "../../packraft/mod.ts";
-import { LoggedCommand, type WriteResult } from "../machine/mod.ts";
+import { CLOCK_JITTER_MS, LoggedCommand, type WriteResult } from "../machine/mod.ts";
 import {
   type ModelChange,
   type ModelPair,
@@ -59,8 +59,10 @@ export class StoreJudge {
   applied(entry: Entry, result: WriteResult | undefined): void {
     const stamp = entry.headers === undefined ? undefined : timeStampIn(entry.headers);
     if (stamp !== undefined) {
+      const backMs = this.#time.timeMs - stamp.timeMs;
+      const isIgnored = stamp.timeMs === 0 || (backMs > 0 && backMs <= CLOCK_JITTER_MS);
       this.#time = {
-        timeMs: Math.max(this.#time.timeMs, stamp.timeMs),
+        timeMs: isIgnored ? this.#time.timeMs : stamp.timeMs,
         elapsedMs: this.#time.elapsedMs + stamp.passedMs,
       };
     }

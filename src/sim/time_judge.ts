@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { LoggedTime } from "../machine/mod.ts";
+import { type Entry, timeStampIn } from "../../packraft/mod.ts";
+import { CLOCK_JITTER_MS, type LoggedTime } from "../machine/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import { wordsOfSpan } from "./time_words.ts";
 import { Violation } from "./violation.ts";
@@ -17,6 +18,13 @@ interface Told {
 export class TimeJudge {
   /** By node: its time and its last entry after the turn before. */
   readonly #told = new Map<NodeId, Told>();
+  /** By index: the latest majority clock reading in the log. */
+  readonly #readingsMs: (number | undefined)[] = [];
+
+  /** Called when an entry is applied for the first time on any node. */
+  applied({ index, headers }: Pick<Entry, "index" | "headers">): void {
+    this.#readingsMs[index] = (headers && timeStampIn(headers)?.timeMs) || this.#readingsMs[index - 1];
+  }
 
   /** A node has done something; `trueMs` have passed since the beginning. */
   check(node: NodeId, { lastApplied, time }: Told, trueMs: number): void {
@@ -38,13 +46,21 @@ export class TimeJudge {
         } later than it really is, which one clock alone shows`,
       );
     }
+    const aheadMs = timeMs - (this.#readingsMs[lastApplied] ?? timeMs);
+    if (aheadMs < 0 || aheadMs > CLOCK_JITTER_MS) {
+      const offset = `${wordsOfSpan(Math.abs(aheadMs))} ${aheadMs < 0 ? "behind" : "ahead of"}`;
+      throw new Violation(
+        "time-follows-clocks",
+        `after entry ${lastApplied}, the replicated time on node ${node} is ${offset} the clocks of the majority`,
+      );
+    }
     // A node that has started again is back at its snapshot.
     if (before === undefined || lastApplied < before.lastApplied) return;
-    if (timeMs >= before.time.timeMs && elapsedMs >= before.time.elapsedMs) return;
-    const backMs = Math.max(before.time.timeMs - timeMs, before.time.elapsedMs - elapsedMs);
+    const backMs = before.time.elapsedMs - elapsedMs;
+    if (backMs <= 0) return;
     throw new Violation(
       "time-goes-on",
-      `node ${node} was told that time has gone back by ${wordsOfSpan(backMs)}`,
+      `elapsed time on node ${node} decreased by ${wordsOfSpan(backMs)}`,
     );
   }
 }

@@ -135,6 +135,9 @@ const PAUSES = { factor: 1.45, count: 60 };
 /** Of every so many commands, the last few are one batch: they have the same time, and only their order differs. */
 const BATCHES = { every: 7, length: 3 };
 
+/** Wall-clock time moves back once in this many commands, as it does when clocks are corrected. */
+const CLOCK_SET_BACK_EVERY = 23;
+
 /** Where the command with this number stands in the log, counted from 0, and what time it is there. */
 function placeOf(number: number): EntryPlace {
   const { factor, count } = PAUSES;
@@ -142,5 +145,6 @@ function placeOf(number: number): EntryPlace {
   const first = number - inBatch;
   const pausedMs = Math.floor(Math.floor(first / count) * factor ** count + factor ** (first % count));
   const index = 3 * first + 1;
-  return { index: index + inBatch, timeMs: 1_000 * index + pausedMs, elapsedMs: 10 * index + pausedMs };
+  const timeMs = first % CLOCK_SET_BACK_EVERY === 0 ? 500 * index : 1_000 * index + pausedMs;
+  return { index: index + inBatch, timeMs, elapsedMs: 10 * index + pausedMs };
 }

@@ -8,7 +8,7 @@ import type { PairStore } from "../../src/kv/pair_store.ts";
 import { digestOf } from "../../src/machine/mod.ts";
 import { bytes } from "./commands.ts";
 
-export const NOW = { timeMs: 0, elapsedMs: 0, index: 0 };
+export const NOW = { timeMs: 0, elapsedMs: 0, index: 0, cutoffs: [] };
 
 export function pairOf(key: string, value: Uint8Array): Uint8Array {
   const writer = new ByteWriter();

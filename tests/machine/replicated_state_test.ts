@@ -237,6 +237,15 @@ Deno.test("time goes on with the log: never back, each stamp once, and a machine
   assertEquals([copy.time, copy.digest], [{ timeMs: 2_000, elapsedMs: 92 }, state.digest]);
 });
 
+Deno.test("wall-clock time follows corrected clocks back, but ignores jitter and unknown readings", () => {
+  const state = stateAfter();
+  const times = [90_000, 89_000, 0, 5_000, 5_001].map((timeMs, at) => {
+    state.apply({ ...entryOf(at + 1, "a"), headers: encodeTimeStamp({ timeMs, passedMs: 1 }) });
+    return [state.time.timeMs, state.time.elapsedMs];
+  });
+  assertEquals(times, [[90_000, 1], [90_000, 2], [90_000, 3], [5_000, 4], [5_001, 5]]);
+});
+
 Deno.test("headers that nobody can read, or that this version does not know, change nothing", () => {
   const state = stateAfter();
   for (const [at, headers] of [[1, 200], [1, 1, 0x80], [9, 2, 7, 7], [0]].entries()) {

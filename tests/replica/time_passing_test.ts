@@ -7,10 +7,13 @@ import {
   type StateMachine,
 } from "../../src/machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
+import { type ClockJump, ClockJumpDetector, formatClockJump } from "../../src/replica/clock_jumps.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 import { raftOptionsOf } from "./options.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
 
 /** Notes when it was told, and wants to be told again. */
 class Sleeper implements StateMachine {
@@ -42,6 +45,8 @@ class Sleeper implements StateMachine {
 
 function clusterOfOne() {
   const machine = new Sleeper();
+  const clock = { aheadMs: 0 };
+  const jumps: ClockJump[] = [];
   const options = {
     raft: raftOptionsOf([1]),
     storage: forgetfulStorage({ append: () => {}, sync: () => {} }),
@@ -54,7 +59,7 @@ function clusterOfOne() {
   };
   const replica = new Replica<string, ReplicatedState<Sleeper>>(
     options,
-    { send: () => {}, answer: () => {}, tell: () => {} },
+    { send: () => {}, answer: () => {}, tell: (event) => event.kind === "clockJump" && jumps.push(event) },
     0,
   );
   let nowMs = 0;
@@ -63,13 +68,13 @@ function clusterOfOne() {
     const endMs = nowMs + ms;
     while (nowMs < endMs) {
       nowMs = Math.min(endMs, Math.max(nowMs + 0.1, replica.nextWakeMs()));
-      replica.advance(nowMs, nowMs, NOON_MS + nowMs);
+      replica.advance(nowMs, nowMs, NOON_MS + nowMs + clock.aheadMs);
       replica.flush();
     }
   };
   pass(10);
   assert(replica.view().role === "leader");
-  return { machine, replica, pass };
+  return { machine, replica, pass, clock, jumps };
 }
 
 Deno.test("what is due by the time of day is told then, by an entry of its own", () => {
@@ -117,5 +122,45 @@ Deno.test("while something is due later, a restart can lose only a little of the
   }
   assertEquals(machine.told, []);
   const count = replica.view().lastLogIndex - before;
-  assert(count < 40, `${count} entries in ten minutes`);
+  assert(count < 60, `${count} entries in ten minutes`);
+});
+
+Deno.test("however soon a leader crashes, most of its tenure has counted towards TTLs", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  machine.due = { timeMs: Infinity, elapsedMs: DAY_MS };
+  for (let tenureMs = 100; tenureMs < 60_000; tenureMs += 100) {
+    pass(100);
+    const lostMs = tenureMs - replica.store.time.elapsedMs;
+    assert(lostMs <= Math.max(250, tenureMs / 5), `${lostMs} of ${tenureMs} ms`);
+  }
+});
+
+Deno.test("an idle cluster follows a clock jump and its correction, and reports both", () => {
+  const { replica, pass, clock, jumps } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  for (const aheadMs of [YEAR_MS, 0]) {
+    clock.aheadMs = aheadMs;
+    pass(5_000);
+    const { timeMs, elapsedMs } = replica.store.time;
+    assert(Math.abs(timeMs - elapsedMs - NOON_MS - aheadMs) < 20);
+  }
+  assertEquals(
+    jumps.map(({ direction, fromMs, toMs }) => [direction, Math.round((toMs - fromMs) / DAY_MS)]),
+    [["forward", 365], ["back", -365]],
+  );
+  assertEquals(replica.explanation().warnings, jumps.map(formatClockJump));
+  assertEquals(replica.view().lastLogIndex, before + 2);
+});
+
+Deno.test("bootstrap, downtime and slow drift are not clock jumps, and a warning lasts one day", () => {
+  const detector = new ClockJumpDetector({ timeMs: 0, elapsedMs: 0 });
+  const observe = (term: number, offsetMs: number, elapsedMs: number) =>
+    detector.observe({ index: 1, term }, { timeMs: NOON_MS + elapsedMs + offsetMs, elapsedMs }, 0)?.direction;
+  assertEquals(observe(1, 0, 0), undefined);
+  assertEquals(observe(1, 120_000, DAY_MS), undefined);
+  assertEquals(observe(2, YEAR_MS, DAY_MS), undefined);
+  assertEquals(observe(3, 0, DAY_MS), "back");
+  assertEquals([detector.warnings(DAY_MS - 1).length, detector.warnings(DAY_MS).length], [1, 0]);
+  observe(3, 0, 2 * DAY_MS);
+  assertEquals(detector.warnings(0), []);
 });

@@ -4,7 +4,13 @@
  * @module
  */
 import { assertEquals, assertThrows } from "@std/assert";
-import { encodeMembership, type Entry, type PeerMessage, type Range } from "../../packraft/mod.ts";
+import {
+  encodeMembership,
+  encodeTimeStamp,
+  type Entry,
+  type PeerMessage,
+  type Range,
+} from "../../packraft/mod.ts";
 import { encodeCommand } from "../../src/kv/mod.ts";
 import { NO_RESULT, type WriteResult } from "../../src/machine/mod.ts";
 import { type HardState, NOTHING_RECOVERED, type RaftView, type Recovered } from "../../src/raft/mod.ts";
@@ -507,10 +513,16 @@ function told(checker: Checker, lastApplied: number, timeMs: number, elapsedMs: 
   checker.times.check(1, { lastApplied, time: { timeMs: BEGINNING_MS + timeMs, elapsedMs } }, 1_000);
 }
 
-breaks("time-goes-on", "the time of day goes back", (checker) => {
-  told(checker, 1, 500, 0);
-  told(checker, 2, 499, 0);
-});
+for (const [name, timeMs] of [["stays ahead of", 500], ["is behind", -502]] as const) {
+  breaks("time-follows-clocks", `wall-clock time ${name} the logged reading`, (checker) => {
+    checker.times.applied({
+      index: 1,
+      headers: encodeTimeStamp({ timeMs: BEGINNING_MS - 501, passedMs: 0 }),
+    });
+    checker.times.applied({ index: 2, headers: encodeTimeStamp({ timeMs: 0, passedMs: 0 }) });
+    told(checker, 2, timeMs, 0);
+  });
+}
 
 breaks("time-goes-on", "less has passed than before", (checker) => {
   told(checker, 1, 0, 500);

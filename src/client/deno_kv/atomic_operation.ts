@@ -134,7 +134,8 @@ export class AtomicOperation {
   async commit(): Promise<KvCommitResult | KvCommitError> {
     checkCounts(this.#checks.length, this.#mutations.length);
     const checks = this.#checks.map(checkOf);
-    const mutations = this.#mutations.map(mutationOf);
+    const nowMs = Date.now();
+    const mutations = this.#mutations.map((planned) => mutationOf(planned, nowMs));
     checkWrite(checks, mutations);
     const { version, result } = await this.#write({ checks, mutations });
     if (result.status === "refused") throw new TypeError(refusalOf(result, mutations));
@@ -164,17 +165,16 @@ function checkOf({ key, versionstamp }: AtomicCheck): Check {
   return { key: keyBytesOf(key), version: versionToCheck(isAbsent ? null : versionstamp.toLowerCase()) };
 }
 
-function mutationOf({ kind, key, value, expireIn }: Planned): Mutation {
+function mutationOf({ kind, key, value, expireIn }: Planned, nowMs: number): Mutation {
   const isVersionstamped = kind === "set" && key.at(-1) === COMMIT_VERSIONSTAMP;
   return {
     kind: isVersionstamped ? "setVersionstamped" : kind,
     key: keyBytesOf(isVersionstamped ? key.slice(0, -1) : key),
     ...value,
     before: NOTHING,
-    // The time to live is elapsed time, so a clock that somebody sets does not end it early. The store takes 0 for no
-    // end, but here 0 means at once.
-    ttlMs: expireIn === undefined ? 0 : Math.max(1, expireIn),
-    expiresAtMs: 0,
+    ttlMs: 0,
+    // Like Deno.openKv, send a deadline by the client's clock, so that cluster downtime counts.
+    expiresAtMs: expireIn === undefined ? 0 : Math.min(nowMs + expireIn, Number.MAX_SAFE_INTEGER),
     lease: 0,
     sumMin: NOTHING,
     sumMax: NOTHING,

@@ -138,6 +138,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "learner-trusted": { scenario: "wrong-learner", breaks: "expectation" },
   "level-raised-early": { scenario: "one-node-upgraded", breaks: "no-crash" },
   "time-by-one-clock": { scenario: "clock-years-ahead", breaks: "time-by-majority" },
+  "time-stays-ahead": { scenario: "clocks-set-back", breaks: "time-follows-clocks" },
   "time-goes-back": { scenario: "clocks-set-back", breaks: "time-goes-on" },
   "time-passes-twice": { scenario: "time-told-once", breaks: "time-passes-once" },
 };

@@ -8,9 +8,17 @@ import { Store } from "../../kv/mod.ts";
 import type { LoggedTime } from "../../machine/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
-class ForgetfulStore extends Store {
-  protected override timeAfter({ timeMs, passedMs }: TimeStamp): LoggedTime {
-    return { timeMs, elapsedMs: this.time.elapsedMs + passedMs };
+class MonotonicWallClockStore extends Store {
+  protected override timeAfter(stamp: TimeStamp): LoggedTime {
+    return { ...super.timeAfter(stamp), timeMs: Math.max(this.time.timeMs, stamp.timeMs) };
+  }
+}
+
+class RewindingStore extends Store {
+  protected override timeAfter(stamp: TimeStamp): LoggedTime {
+    const { timeMs, elapsedMs } = super.timeAfter(stamp);
+    const backMs = Math.max(0, this.time.timeMs - timeMs);
+    return { timeMs, elapsedMs: Math.max(0, elapsedMs - backMs) };
   }
 }
 
@@ -22,10 +30,17 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     rules: { reachedTime: (times) => Math.max(...times) },
   },
   {
+    name: "time-stays-ahead",
+    summary: "replicated wall-clock time stays ahead after the clocks are corrected",
+    origin: "drafty: a clock that was a year ahead for one second expired new keys for a year",
+    hooks: () => ({ makeStore: () => new MonotonicWallClockStore() }),
+    settings: { faults: { clockStep: 30, kill: 20 } },
+  },
+  {
     name: "time-goes-back",
-    summary: "the time of day is what the leader says now, though an earlier one said more",
-    origin: "expiry by the clock of whoever leads",
-    hooks: () => ({ makeStore: () => new ForgetfulStore() }),
+    summary: "elapsed time moves back with the wall clock",
+    origin: "lease durations measured with the wall clock",
+    hooks: () => ({ makeStore: () => new RewindingStore() }),
     settings: { faults: { clockStep: 30, kill: 20 } },
   },
   {

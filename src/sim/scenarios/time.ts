@@ -19,7 +19,7 @@ export const TIME_SCENARIOS = [
 
   scenario("clocks-set-back", {
     nodes: 3,
-    says: "when the clocks are set back, the time of state machines stands still",
+    says: "when the clocks are set back, wall-clock time follows them and elapsed time does not",
     source: "drafty",
     stresses: /^client \d+ to/,
   }, (c) => {

@@ -1,7 +1,7 @@
 /**
  * `openKv` beside `Deno.openKv`: what the manual shows gives the same, and so does what is wrong.
  */
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { connect, ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
 import { denoKvTest } from "../../encodings/deno_kv.ts";
 import { errorResponse } from "../fake_server.ts";
@@ -125,12 +125,26 @@ kvTest(
   },
 );
 
+kvTest("expireIn becomes a wall-clock deadline at commit, as in Deno.openKv", async (kv, cluster) => {
+  const expireIn = 3_600_000;
+  const operation = kv.atomic().set(["a"], 1, { expireIn }).set(["b"], 1, {
+    expireIn: Number.MAX_SAFE_INTEGER,
+  });
+  await using client = await connect(cluster.addresses);
+  const beforeMs = Date.now();
+  await operation.commit();
+  const entry = await client.database().get(["a"]);
+  const committedMs = Number(entry?.expiresAt) - expireIn;
+  assert(beforeMs <= committedMs && committedMs <= Date.now());
+  assertEquals([entry?.ttlMs, (await kv.get(["b"])).value], [undefined, 1]);
+});
+
 kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
   const sum = { type: "sum", key: ["a"], value: new KvU64(1n), expireIn: 3_600_000 } as const;
   await kv.atomic().mutate(sum).commit();
   await using client = await connect(cluster.addresses);
   const entry = await client.database().get(["a"]);
-  assertEquals([entry?.key === undefined, entry?.ttlMs], [false, undefined]);
+  assertEquals([entry?.key === undefined, entry?.expiresAt], [false, undefined]);
 });
 
 kvTest("a watch of one key without the list around it is refused", (kv) => {
