@@ -5,13 +5,13 @@
  */
 import type { LoggedTime } from "../machine/mod.ts";
 import type { LogPosition } from "../raft/mod.ts";
+import { formatDuration } from "./durations.ts";
 
 const MIN_JUMP_MS = 60_000;
 /** Elapsed time excludes process stalls, so it falls behind slowly. Over idle weeks that must not add up to a jump. */
 const MAX_DRIFT_RATIO = 0.01;
 /** How long `explain` shows a jump. */
 const WARNING_MS = 24 * 3_600_000;
-const MAX_DATE_MS = 8.64e15;
 
 /** The entry at `index` set the wall-clock time to `toMs` where `fromMs` was expected. */
 export interface ClockJump {
@@ -29,8 +29,8 @@ export function isClockJump(beforeMs: number, afterMs: number, passedMs: number)
 }
 
 export function formatClockJump({ direction, index, fromMs, toMs }: ClockJump): string {
-  const [from, to] = [fromMs, toMs].map((ms) => new Date(Math.min(ms, MAX_DATE_MS)).toISOString());
-  return `the cluster's wall-clock time jumped ${direction} from ${from} to ${to} at entry ${index}; ` +
+  const size = formatDuration(Math.abs(toMs - fromMs));
+  return `the cluster's wall-clock time jumped ${direction} by ${size} at entry ${index}; ` +
     "check the nodes' clocks: keys expire early while the time is ahead, and late while it is behind";
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { BEGINNING_MS } from "../platform/virtual/wall_clock.ts";
-import { wordsOfSpan } from "./time_words.ts";
+import { formatDuration } from "../replica/durations.ts";
 import type { World } from "./world.ts";
 
 /** Longer than a scenario takes, so that the true time does not make up for it. */
@@ -23,7 +23,7 @@ export class StageWallClocks {
     for (const { id, wallClock } of machines) {
       const offMs = () => (wallClock.nowMs - BEGINNING_MS - nowMs) * (side === "ahead" ? 1 : -1);
       while (offMs() < LEAST_OFF_MS) wallClock.step();
-      trace.say(nowMs, () => `node ${id} has its clock set: it is ${wordsOfSpan(offMs())} ${side}`, "deed");
+      trace.say(nowMs, () => `node ${id} has its clock set: it is ${formatDuration(offMs())} ${side}`, "deed");
     }
   }
 }

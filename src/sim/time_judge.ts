@@ -6,7 +6,7 @@
 import { type Entry, timeStampIn } from "../../packraft/mod.ts";
 import { CLOCK_JITTER_MS, type LoggedTime } from "../machine/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
-import { wordsOfSpan } from "./time_words.ts";
+import { formatDuration } from "../replica/durations.ts";
 import { Violation } from "./violation.ts";
 import { BEGINNING_MS, WRONG_BY_MS } from "../platform/virtual/wall_clock.ts";
 
@@ -42,13 +42,13 @@ export class TimeJudge {
       throw new Violation(
         "time-by-majority",
         `node ${node} was told that it is ${
-          wordsOfSpan(timeMs - BEGINNING_MS - trueMs)
+          formatDuration(timeMs - BEGINNING_MS - trueMs)
         } later than it really is, which one clock alone shows`,
       );
     }
     const aheadMs = timeMs - (this.#readingsMs[lastApplied] ?? timeMs);
     if (aheadMs < 0 || aheadMs > CLOCK_JITTER_MS) {
-      const offset = `${wordsOfSpan(Math.abs(aheadMs))} ${aheadMs < 0 ? "behind" : "ahead of"}`;
+      const offset = `${formatDuration(Math.abs(aheadMs))} ${aheadMs < 0 ? "behind" : "ahead of"}`;
       throw new Violation(
         "time-follows-clocks",
         `after entry ${lastApplied}, the replicated time on node ${node} is ${offset} the clocks of the majority`,
@@ -60,7 +60,7 @@ export class TimeJudge {
     if (backMs <= 0) return;
     throw new Violation(
       "time-goes-on",
-      `elapsed time on node ${node} decreased by ${wordsOfSpan(backMs)}`,
+      `elapsed time on node ${node} decreased by ${formatDuration(backMs)}`,
     );
   }
 }
