@@ -23,7 +23,11 @@ export class StageWallClocks {
     for (const { id, wallClock } of machines) {
       const offMs = () => (wallClock.nowMs - BEGINNING_MS - nowMs) * (side === "ahead" ? 1 : -1);
       while (offMs() < LEAST_OFF_MS) wallClock.step();
-      trace.say(nowMs, () => `node ${id} has its clock set: it is ${formatDuration(offMs())} ${side}`, "deed");
+      trace.say(
+        nowMs,
+        () => `node ${id} has its clock set: it is ${formatDuration(offMs())} ${side}`,
+        "deed",
+      );
     }
   }
 }

@@ -104,10 +104,10 @@ export const DIRECTORY_SCENARIOS = [
     c.settle();
     c.isolate(3);
     for (let i = 0; i < 12; i++) c.beginPut(`lost-${i}`, "1", { at: 3 });
+    c.elect(1);
     c.advance(1_500);
     c.directories.backUp(3);
     const tailEnd = c.view(3)?.lastLogIndex ?? 0;
-    c.elect(1);
     c.heal();
     c.put("x", "1", { at: 1 });
     c.settle();
