@@ -207,3 +207,23 @@ Deno.test({
     }
   },
 });
+
+Deno.test({
+  name: named("a malformed environment variable is not an internal error, and a token is not printed"),
+  ignore: !isAllowed,
+  async fn() {
+    // Only a shell can set a variable that is not UTF-8.
+    const cases = [[`DRAFTY_TOKEN="$(printf 'secret\\377')"`, "status", 2], [
+      "DRAFTY_PORTS=x",
+      "demo",
+      3,
+    ]] as const;
+    for (const [assignment, command, exitCode] of cases) {
+      const { program, args } = programCommand([command]);
+      const { code, stderr } = await new Deno.Command("sh", {
+        args: ["-c", `${assignment} "$0" "$@"`, program, ...args],
+      }).output();
+      assertEquals([code, new TextDecoder().decode(stderr).includes("secret")], [exitCode, false]);
+    }
+  },
+});

@@ -317,6 +317,7 @@ Deno.test("what is no address is refused before anything is sent", async () => {
   for (const to of ["", "a b", "host:port", ":9001"]) {
     await assertRejects(() => connect(to), RequestError, "is no address");
   }
+  await assertRejects(() => connect([{ host: "a", port: 1 }] as never), RequestError);
   await assertRejects(() => connect([]), RequestError, "servers is empty");
   const error = await assertRejects(() => connect("127.0.0.1:1", { timeoutMs: 50 }));
   assertInstanceOf(error, Error);

@@ -58,7 +58,10 @@ function isList(to: readonly string[] | DraftyClientOptions): to is readonly str
 
 /** The addresses in `HOST:PORT,HOST:PORT`, or in a list of such texts. */
 export function addressesIn(text: string | readonly string[]): ServerAddress[] {
-  return [text].flat().flatMap((addresses) => addresses.split(",")).map((address) => {
+  const list = [text].flat();
+  const invalid = list.findIndex((address) => typeof address !== "string");
+  if (invalid >= 0) throw new RequestError(`addresses[${invalid}] must be a string of the form HOST:PORT`);
+  return list.flatMap((addresses) => addresses.split(",")).map((address) => {
     // An IPv6 address contains colons, so it needs brackets.
     const [, bracketed, plain, port] = /^\s*(?:\[([^\]]+)\]|([^:\s]+))(?::(\d+))?\s*$/.exec(address) ?? [];
     const host = bracketed ?? plain;

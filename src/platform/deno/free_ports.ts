@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { MAX_PORT } from "../../../packraft/mod.ts";
+import { ListenError } from "./listen.ts";
 
 /** Below the ports of outgoing connections: one of those could take the port of a node that is about to come back. */
 const USUAL_PORTS = "10000-30000";
@@ -16,12 +18,22 @@ const BLOCKED_PORT = 10_080;
  * of another program's node that is down for a moment.
  */
 export function freePorts(host: string, count: number): number[] {
-  const [lowest = 0, highest = 0] = (portsOfItsOwn() ?? USUAL_PORTS).split("-").map(Number);
+  const range = portsOfItsOwn() || USUAL_PORTS;
+  const [, lowest = 0, highest = 0] = /^(\d+)-(\d+)$/.exec(range)?.map(Number) ?? [];
+  if (lowest < 1 || lowest > highest || highest > MAX_PORT) {
+    throw new ListenError(
+      `DRAFTY_PORTS is ${
+        JSON.stringify(range)
+      }; specify a range within 1-${MAX_PORT}, such as ${USUAL_PORTS}`,
+    );
+  }
   const listeners: Deno.TcpListener[] = [];
   let port = lowest + Math.floor(Math.random() * (highest - lowest) / 2);
   while (listeners.length < count) {
     if (port === BLOCKED_PORT) port++;
-    if (port > highest) throw new Error(`no free ports up to ${highest}; end some programs that listen`);
+    if (port > highest) {
+      throw new ListenError(`no free ports up to ${highest}; end some programs that listen`);
+    }
     try {
       listeners.push(Deno.listen({ hostname: host, port: port++ }));
     } catch (error) {
