@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { type MemoryShares, memorySharesOf } from "../../src/node/mod.ts";
 import { Callers } from "../../src/gateways/callers.ts";
 import type { Exchange } from "../../src/gateways/http/mod.ts";
-import { type Clock, KvConnectGateway } from "../../src/gateways/kv_connect/mod.ts";
+import { type Clock, type ConnectStore, KvConnectGateway } from "../../src/gateways/kv_connect/mod.ts";
 import { MachineStore } from "./machine_store.ts";
 
 export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
@@ -63,10 +63,14 @@ export class Door {
   readonly watchersGone = Promise.withResolvers<void>();
 
   /** @param access who may use it; by default everybody on this machine */
-  constructor(readonly access = new AccessPolicy(), shares: Partial<MemoryShares> = {}) {
+  constructor(
+    readonly access = new AccessPolicy(),
+    shares: Partial<MemoryShares> = {},
+    createStore?: () => ConnectStore,
+  ) {
     this.gateway = new KvConnectGateway({
       callers: new Callers(access),
-      storeFor: () => this.store,
+      storeFor: createStore ?? (() => this.store),
       databaseId: DATABASE_ID,
       shares: { ...memorySharesOf(undefined, 0), ...shares },
       limits: DEFAULT_LIMITS,
