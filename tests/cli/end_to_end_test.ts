@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LocalCluster } from "../../src/cli/local_cluster.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
-import { programCommand } from "../chaos/program.ts";
+import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
@@ -219,9 +219,9 @@ Deno.test({
       3,
     ]] as const;
     for (const [assignment, command, exitCode] of cases) {
-      const { program, args } = programCommand([command]);
+      const args = [Deno.execPath(), "run", "--allow-all", PROGRAM_PATH, command];
       const { code, stderr } = await new Deno.Command("sh", {
-        args: ["-c", `${assignment} "$0" "$@"`, program, ...args],
+        args: ["-c", `${assignment} "$0" "$@"`, ...args],
       }).output();
       assertEquals([code, new TextDecoder().decode(stderr).includes("secret")], [exitCode, false]);
     }

@@ -30,6 +30,8 @@ const VALUE = { value: new Uint8Array(), encoding: "bytes" } as const;
 export class ModelFollower {
   /** Delayed steps, which may run in any order. */
   readonly pending: (() => void)[] = [];
+  /** Read responses are queued separately, so that a test can let everything else overtake them. */
+  readonly pendingReads: (() => void)[] = [];
   readonly #log: Write[] = [];
   readonly #subscribers: ((write: Write) => void)[] = [];
   readonly #connections: ByteStream[] = [];
@@ -101,7 +103,7 @@ export class ModelFollower {
       case "QueryRequest": {
         if (request.mode !== "stale") this.#applyUpTo(this.commitIndex);
         const response = this.#read(request.question);
-        return void this.pending.push(() => send(response));
+        return void this.pendingReads.push(() => send(response));
       }
       case "SubscribeRequest":
         return void this.pending.push(() => this.#subscribe(request.question, send));

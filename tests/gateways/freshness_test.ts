@@ -54,7 +54,10 @@ function generateSteps(spaces: string[], keySets: number[][], type: History["typ
         limit: fc.constantFrom(1, 1, 100),
       }),
     },
-    { weight: 20, arbitrary: fc.record({ type: fc.constant("deliver"), choice: fc.nat(20) }) },
+    {
+      weight: 20,
+      arbitrary: fc.record({ type: fc.constantFrom("deliver", "deliverRead", "drain"), choice: fc.nat(20) }),
+    },
     {
       weight: 3,
       arbitrary: fc.record({ type: fc.constantFrom("tick", "cancel", "disconnect"), choice: fc.nat(20) }),
@@ -78,27 +81,38 @@ class Scenario {
 
   async run(steps: readonly Step[]): Promise<void> {
     for (const step of steps) {
-      this.#execute(step);
+      await this.#execute(step);
       await setImmediate();
     }
     for (let idleTicks = 0; idleTicks < 3; idleTicks++) {
-      this.#http.clock.pass(TICK_MS);
-      await setImmediate();
-      while (this.node.pending.length > 0) {
+      await this.#drain();
+      for (const respond of this.node.pendingReads.splice(0)) {
         idleTicks = 0;
-        this.node.pending.shift()?.();
-        await setImmediate();
+        respond();
       }
     }
   }
 
-  #execute(step: Step): void {
+  /** Runs all delayed steps except read responses. */
+  async #drain(): Promise<void> {
+    this.#http.clock.pass(TICK_MS);
+    do {
+      this.node.pending.shift()?.();
+      await setImmediate();
+    } while (this.node.pending.length > 0);
+  }
+
+  #execute(step: Step): void | Promise<void> {
     const { node, histories } = this;
     switch (step.type) {
       case "write":
         return node.commit(step);
       case "deliver":
         return node.pending.splice(step.choice % node.pending.length, 1)[0]?.();
+      case "deliverRead":
+        return node.pendingReads.splice(step.choice % node.pendingReads.length, 1)[0]?.();
+      case "drain":
+        return this.#drain();
       case "tick":
         return this.#http.clock.pass(TICK_MS);
       case "cancel":
