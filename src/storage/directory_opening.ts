@@ -122,7 +122,7 @@ export function openDirectory(
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = whyCopied(fileSystem, survey, lockIdentity, log, lock);
+  const copied = whyCopied(fileSystem, path, survey, lockIdentity, log, lock);
   const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
   const recall = recallOf(
     { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
@@ -131,9 +131,12 @@ export function openDirectory(
   // This includes a copy of an empty directory: its one file would say for ever that it was made elsewhere.
   const mustBegin = recall === "lost" || recall === "copied" || copied !== undefined || log.end === undefined;
   const garbage = garbageOf(survey, log, restored.info);
-  // Cutting changes the file, and a stop before the next batch would leave it looking like one that was put back.
-  if (!mustBegin && log.tear !== undefined) lock.note();
-  if (!mustBegin) closeToOthers(fileSystem, lock, [...survey.segments, ...survey.snapshots]);
+  const tail = copied === undefined && damage === undefined ? log.tail : undefined;
+  const noteTails = (pending?: number) => lock.note({ synced: tail, written: tail, pending }, true);
+  const exposed = mustBegin ? [] : findExposedFiles(fileSystem, survey);
+  // Both chmod and truncating a torn tail change the ctime without writing a mark.
+  if (exposed.length > 0 || (!mustBegin && log.tear !== undefined)) noteTails(tail);
+  for (const file of exposed) fileSystem.makePrivate(file);
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
   const writeAheadLog = new WriteAheadLog(settings, {
@@ -152,22 +155,24 @@ export function openDirectory(
     current: openCurrent(fileSystem, log, mustBegin),
     // The name of a segment that is lost is not used again. Where there is none at all, that is the first one.
     highestSequence: Math.max(survey.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
+    tail,
     mustBegin,
     mustRejoin: recall === "lost",
     voided: mustBegin ? garbage : [],
   });
-  if (!mustBegin) {
-    try {
+  try {
+    if (lock.tails?.pending !== undefined) guard.attempt(noteTails);
+    if (!mustBegin) {
       for (const one of garbage) guard.removeIfPossible(() => fileSystem.remove(one));
-      // The time in the mark shows that this node itself changed the file, by cutting it.
-      if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
       // The log notes only the segments that it begins itself, and a crash may have come before that note.
       const last = log.end?.segment.sequence;
       if (last !== undefined && last !== lock.lastSegment) guard.attempt(() => lock.noteSegment(last));
-    } catch (error) {
-      writeAheadLog.close(); // the disk has failed, so this writes nothing
-      throw error;
+      // The time in the mark shows that this node itself changed the file, by cutting it.
+      if (log.tear !== undefined) writeAheadLog.markIfThereIsRoom();
     }
+  } catch (error) {
+    writeAheadLog.close(); // the disk has failed, so this writes nothing
+    throw error;
   }
   return {
     recovered: {
@@ -204,14 +209,10 @@ export function openDirectory(
  * Files that a backup has brought back may have wider modes. The directory keeps other users out, but a copy of the files
  * might not. The node changes this itself: after a chmod by hand they would look as if they had been put back.
  */
-function closeToOthers(
-  fileSystem: FileSystem,
-  lock: DirectoryLock,
-  files: readonly { readonly path: string }[],
-): void {
-  const open = files.filter(({ path }) => ((fileSystem.modeOf(path) ?? 0) & 0o077) !== 0);
-  for (const { path } of open) fileSystem.makePrivate(path);
-  if (open.length > 0) lock.note();
+function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: Survey): string[] {
+  return [...segments, ...snapshots].map(({ path }) => path).filter((path) =>
+    ((fileSystem.modeOf(path) ?? 0) & 0o077) !== 0
+  );
 }
 
 function checkNames(path: string, { unknown: [unknown] }: Survey): void {
@@ -224,16 +225,16 @@ function checkNames(path: string, { unknown: [unknown] }: Survey): void {
 }
 
 /**
- * Why the files may have been copied or put back, or undefined. The newest file says beside which lock file it was made. And no
- * file can have changed after the last batch was written to it, except when a torn tail was cut off, or a batch found
- * no room (`notedMs`). And the lock file names the last segment.
+ * Why the files may have been copied or restored, or undefined. The lock file names the last segment, the newest file
+ * names the lock file's inode, and the node must be able to account for the last segment's ctime.
  */
 export function whyCopied(
   fileSystem: FileSystem,
+  directory: string,
   { owner, segments }: Survey,
   lockIdentity: number,
-  { lastPath: path, tear, damage, mark }: RecoveredLog,
-  { notedMs, lastSegment }: Omit<LockNote, "pid">,
+  { lastPath: path, tear, damage, mark, tail }: RecoveredLog,
+  { notedMs, lastSegment, tails = {} }: Omit<LockNote, "pid">,
 ): string | undefined {
   // This comes first: other copies only may be old, and whoever adopts or recovers this one loses writes for certain.
   const missing = damage === undefined ? missingSegmentOf(segments, lastSegment) : undefined;
@@ -246,8 +247,17 @@ export function whyCopied(
   }
   if (damage !== undefined) return undefined; // the last mark that was read is not the last that was written
   if (path === undefined || tear !== undefined || mark.writtenMs === 0) return undefined;
-  const laterMs = (fileSystem.changedMsOf(path) ?? 0) - Math.max(mark.writtenMs, notedMs);
+  // The note applies only to the log that it describes, not to an older one that replaced it.
+  const isNoted = [tails.synced, tails.written, tails.pending].includes(tail);
+  const recordedMs = Math.max(mark.writtenMs, isNoted ? notedMs : 0);
+  const delayMs = (file: string) => (fileSystem.changedMsOf(file) ?? 0) - recordedMs;
+  const laterMs = delayMs(path);
   if (laterMs <= CHANGED_AFTER_MS) return undefined;
+  // The node announced this state and was killed; the change may have taken arbitrarily long. A backup can hold the
+  // same announcement, but restoring it changes the lock file's ctime too.
+  if (tail === tails.pending && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CHANGED_AFTER_MS) {
+    return undefined;
+  }
   return `${path} was changed ${shownSeconds(laterMs)} after the node wrote to it last`;
 }
 

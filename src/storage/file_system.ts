@@ -77,12 +77,24 @@ export interface ReadFile {
   close(): void;
 }
 
+/** A tail identifies a state of the log: it is the CRC of the record that precedes the last mark. */
+export interface LogTails {
+  /** As of the last fsync: a power failure can roll the log back to this. */
+  readonly synced?: number | undefined;
+  /** As of the last completed write. */
+  readonly written?: number | undefined;
+  /** After the change that the node is about to make. */
+  readonly pending?: number | undefined;
+}
+
 /** A lock on a directory: held until closed or until the process ends, however it ends. */
 export interface DirectoryLock {
   /** The last note of any holder of the lock, now or before; 0 for none. */
   readonly notedMs: number;
-  /** Notes, durably, that a file was changed just now which could not say so itself (`lock_file.ts`). */
-  note(): void;
+  /** The state of the log at `notedMs`. */
+  readonly tails: LogTails | undefined;
+  /** Records the time and the state of the log (`lock_file.ts`). A full disk is not an error. */
+  note(tails: LogTails, durable: boolean): void;
   /** The sequence of the last segment that any holder has noted. */
   readonly lastSegment: number | undefined;
   /** Notes, durably, that this segment is there. Want of room is no failure: the log is whole without the note. */

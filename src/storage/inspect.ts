@@ -136,7 +136,7 @@ export function inspectDirectory(
     ? log.damage
     : { ...restored.damage, index: lastIndex + 1 };
   const note = lockNoteOf(fileSystem, path);
-  const copied = whyCopied(fileSystem, survey, lockIdentityOf(fileSystem, path), log, note);
+  const copied = whyCopied(fileSystem, path, survey, lockIdentityOf(fileSystem, path), log, note);
   const missingSegment = missingSegmentOf(survey.segments, note.lastSegment);
   const chained = inspectSegments(path, survey, newest?.index ?? 0);
   const damage = allDamage(fileSystem, survey, chained, firstDamage, log);

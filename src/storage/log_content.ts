@@ -27,6 +27,8 @@ export class LogContent {
   hasHardState = false;
   /** What the last mark says. */
   mark: Mark = { commitIndex: 0, writtenMs: 0 };
+  /** The CRC of the record that precedes the last mark (`LogTails`). */
+  tail: number | undefined;
   /** Whether the last record says that the node stopped in good order. */
   isSealed = false;
   base: LogPosition;

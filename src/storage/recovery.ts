@@ -50,6 +50,8 @@ export interface RecoveredLog {
   readonly places: EntryPlaces;
   /** What was known when the last batch was written. */
   readonly mark: Mark;
+  /** The CRC of the record that precedes that mark (`LogTails`). */
+  readonly tail: number | undefined;
   /** The segment that was read last, also of a log that is superseded. */
   readonly lastPath: string | undefined;
   /** The segments that hold this, the oldest first. */
@@ -97,6 +99,7 @@ export function recoverLog(
     entries: isUsable ? content.entries : [],
     places: isUsable ? places : new EntryPlaces(),
     mark: content.mark,
+    tail: content.tail,
     lastPath: replayed.end?.segment.path,
     segments: isUsable ? replayed.segments : [],
     end: isUsable ? replayed.end : undefined,

@@ -239,6 +239,7 @@ export function replaySegment(
     if (record.kind === "fault") return { endBytes, crc, fault: record.fault };
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
+    if (record.type === RECORD_TYPE.mark || record.type === RECORD_TYPE.sealed) content.tail = crc;
     const entry = record.type === RECORD_TYPE.entry ? content.entries.at(-1) : undefined;
     if (entry !== undefined) onEntry?.(entry, record.offset, record.end);
   }

@@ -50,8 +50,8 @@ export class UnfinishedFile {
     this.#attempt(() => this.#file.sync());
   }
 
-  /** Syncs it, gives it its name, calls `onNamed`, and makes the name durable. Returns the path. */
-  publish(onNamed?: () => void): string {
+  /** Syncs it, gives it its name, and makes the name durable. Returns the path. */
+  publish(): string {
     this.sync();
     // A backup may have taken the place of the directory. A new file would replace its files, or have them removed.
     requireOwnLock(this.#place);
@@ -59,10 +59,7 @@ export class UnfinishedFile {
       this.#close();
       this.#place.fileSystem.rename(this.path, this.#finalPath);
     });
-    this.#place.guard.attempt(() => {
-      onNamed?.();
-      this.#place.fileSystem.syncDirectory(this.#place.directory);
-    });
+    this.#place.guard.attempt(() => this.#place.fileSystem.syncDirectory(this.#place.directory));
     return this.#finalPath;
   }
 

@@ -19,7 +19,6 @@ import { StorageBlockedError } from "./errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
 import { FileWatch } from "./file_watch.ts";
-import { CHANGED_AFTER_MS } from "./lock_file.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { UnfinishedFile } from "./unfinished_file.ts";
@@ -72,6 +71,8 @@ export interface LogStart {
   readonly current: OpenSegment | undefined;
   /** The highest sequence that any segment in the directory has. */
   readonly highestSequence: number;
+  /** See `LogTails`. Undefined for a log that may have been restored: the lock file must not certify it. */
+  readonly tail: number | undefined;
   /** The next batch must begin a new segment. */
   readonly mustBegin: boolean;
   /** The first batch must begin a new life: the recall of this one has holes, which the new segment would hide. */
@@ -92,6 +93,8 @@ export class WriteAheadLog {
   #crc: number;
   #endBytes: number;
   #syncedBytes: number;
+  #tail: number | undefined;
+  #syncedTail: number | undefined;
   #isSealed: boolean;
   #highestSequence: number;
   #mustBegin: boolean;
@@ -117,6 +120,7 @@ export class WriteAheadLog {
     this.#syncedBytes = this.#endBytes;
     this.#isSealed = start.current?.isSealed ?? false;
     this.#highestSequence = start.highestSequence;
+    this.#tail = this.#syncedTail = start.tail;
     this.#mustBegin = start.mustBegin;
     this.#mustRejoin = start.mustRejoin;
     this.#voided = [...start.voided];
@@ -182,6 +186,7 @@ export class WriteAheadLog {
       throw this.#settings.guard.fail(error);
     }
     this.#syncedBytes = this.#endBytes;
+    this.#syncedTail = this.#tail;
   }
 
   readEntries(after: number, upTo: number): EntriesRead {
@@ -248,6 +253,7 @@ export class WriteAheadLog {
   seal(): void {
     this.sync();
     if (this.#isSealed || this.#mustBegin || this.#current === undefined) return;
+    this.#noteTails(this.#crc);
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
@@ -259,6 +265,7 @@ export class WriteAheadLog {
     this.#crc = crc;
     this.sync();
     this.#isSealed = true;
+    this.#noteTails(undefined);
   }
 
   /** Seals the log unless it has failed, and closes the file. */
@@ -275,12 +282,22 @@ export class WriteAheadLog {
     }
   }
 
+  /**
+   * Announces a change that will leave the log with the tail `pending`, or that no change is in progress. Call it
+   * before `#mark`: the mark's time then bounds the lock file's ctime, however long the process stalls.
+   */
+  #noteTails(pending: number | undefined, durable = false): void {
+    const { guard, lock } = this.#settings;
+    guard.attempt(() => lock.note({ synced: this.#syncedTail, written: this.#tail, pending }, durable));
+  }
+
   #mark(): Mark {
     const commitIndex = Math.min(this.#commitIndex, this.#last.index);
     return { commitIndex, writtenMs: this.#settings.fileSystem.nowMs() };
   }
 
   #writeBatch({ hardState, entries }: Omit<Persist, "sequence">): void {
+    this.#noteTails(this.#crc);
     const writer = this.#writer;
     writer.reset();
     let crc = this.#format.writeMark(writer, this.#placeOf(this.#crc), this.#mark());
@@ -318,17 +335,20 @@ export class WriteAheadLog {
       throw this.#settings.guard.failUnlessUndone(error, () => this.#undoAppend(file));
     }
     this.#isSealed = false;
+    this.#tail = this.#crc;
     this.#endBytes += bytes.length;
     if (bytes.length > KEPT_BUFFER_BYTES) this.#writer = new ByteWriter(FIRST_BUFFER_BYTES);
   }
 
   #undoAppend(file: AppendFile): void {
+    // Until the truncation, the log may end with the mark of the partly written batch.
+    this.#settings.lock.note({ synced: this.#syncedTail, written: this.#crc, pending: this.#tail }, false);
     file.truncate(this.#endBytes);
-    // Before the sync: if the process ends there, the file must not look as if it had been put back.
-    this.#settings.lock.note();
+    this.#noteTails(undefined, true);
     // Durable before anything else is written in that place, or a crash could bring back a mixture.
     file.sync();
     this.#syncedBytes = this.#endBytes;
+    this.#syncedTail = this.#tail;
   }
 
   #beginIfThereIsRoom(): void {
@@ -360,6 +380,7 @@ export class WriteAheadLog {
     const place = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
     const hardStateCrc = format.writeHardState(writer, place, hardState);
     const markPlace = { ...place, fileOffset: writer.length, previousCrc: hardStateCrc };
+    this.#noteTails(hardStateCrc, true);
     const crc = format.writeMark(writer, markPlace, this.#mark());
     const path = publishSegment(this.#settings, sequence, writer.view());
     const file = guard.attempt(() => fileSystem.openAppend(path, { create: false }));
@@ -378,6 +399,8 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustBegin = false;
     this.#mustRejoin = false;
+    this.#tail = this.#syncedTail = hardStateCrc;
+    this.#noteTails(undefined);
     guard.attempt(() => this.#settings.lock.noteSegment(sequence));
     for (const path of this.#voided.splice(0)) {
       // The name of a snapshot may be used again soon, so that has to go at once.
@@ -409,15 +432,10 @@ export class WriteAheadLog {
 
 /** Writes a segment's file and gives it its name. Returns its path. */
 export function publishSegment(settings: LogSettings, sequence: number, bytes: Uint8Array): string {
-  const { fileSystem, lock } = settings;
-  const writtenMs = fileSystem.nowMs();
   const unfinished = new UnfinishedFile(settings, segmentName(sequence));
   try {
     unfinished.append(bytes);
-    return unfinished.publish(() => {
-      // Renaming changes a file. After a slow sync it would look like one that was put back.
-      if (fileSystem.nowMs() - writtenMs > CHANGED_AFTER_MS / 2) lock.note();
-    });
+    return unfinished.publish();
   } catch (error) {
     unfinished.discard();
     throw error;

@@ -69,7 +69,8 @@ Deno.test("DataDirectory.open() makes a directory, and opens it again with what 
   first.append(persist({ currentTerm: 4, votedFor: 2, life: 3 }, entry(1, 4, 10)));
   first.close();
   assertEquals(disk.list("d"), ["lock", FIRST_SEGMENT]);
-  assertEquals(decodeLockText(disk.read("d/lock")), { pid: 0, notedMs: 0, lastSegment: 1 });
+  const note = decodeLockText(disk.read("d/lock"));
+  assertEquals([note?.pid, note?.lastSegment, note?.tails?.pending], [0, 1, undefined]);
   const { storage: second } = open(disk, { drawId: () => new Uint8Array(16).fill(9) });
   assertEquals(second.recovered, {
     hardState: { currentTerm: 4, votedFor: 2, life: 3 },

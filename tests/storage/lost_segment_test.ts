@@ -130,8 +130,11 @@ Deno.test("a disk that fails at the note of a new segment ends the log, and one 
     const disk = withThreeSegments();
     let isFailing = false;
     disk.lock = (path) => {
-      const notes = new LockNotes(disk.read("d/lock"), 1, () => 0, () => {
-        if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "as told");
+      const notes = new LockNotes(disk.read("d/lock"), 1, () => 0, {
+        write: () => {
+          if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "as told");
+        },
+        sync: () => {},
       });
       return Object.assign(notes, { isReplaced: () => false, close: () => notes.leave() });
     };

@@ -161,14 +161,16 @@ export class DenoFileSystem implements FileSystem {
           Deno.readFileSync(lockPath),
           Deno.pid,
           Date.now,
-          (text, mustSync) =>
-            attempt("note", lockPath, () => {
-              // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
-              file.seekSync(0, Deno.SeekMode.Start);
-              writeAll(file, text);
-              file.truncateSync(text.length);
-              if (mustSync) file.syncDataSync();
-            }),
+          {
+            write: (text, resize) =>
+              attempt("note", lockPath, () => {
+                // Over the old text: notes are made when the disk is full, and a block that is freed is gone.
+                file.seekSync(0, Deno.SeekMode.Start);
+                writeAll(file, text);
+                if (resize) file.truncateSync(text.length);
+              }),
+            sync: () => attempt("note", lockPath, () => file.syncDataSync()),
+          },
         );
         const { ino } = Deno.lstatSync(lockPath);
         return Object.assign(notes, {

@@ -184,9 +184,13 @@ export class SimDisk implements FileSystem {
     if (this.#locks.has(path)) throw new FileSystemError("locked", "lock", path, "by another process");
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     const file = this.#find(lockPath) ?? this.#create(lockPath);
-    const notes = new LockNotes(file.bytes(), 1 + this.#life, () => this.nowMs(), (text, mustSync) => {
-      this.#replace(file, text);
-      if (mustSync) file.sync();
+    const notes = new LockNotes(file.bytes(), 1 + this.#life, () => this.nowMs(), {
+      write: (text, resize) => {
+        this.#replace(file, text);
+        // Overwriting one sector cannot tear it. Model that as an immediate writeback.
+        if (!resize) file.sync();
+      },
+      sync: () => file.sync(),
     });
     const lock: DirectoryLock = Object.assign(notes, {
       isReplaced: () => (this.#find(lockPath) ?? file) !== file,

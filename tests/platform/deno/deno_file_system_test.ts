@@ -333,7 +333,7 @@ test("a note in the lock file frees no block, which a full disk would not give b
     throw Object.assign(new Error("No space left on device"), { code: "ENOSPC" });
   };
   try {
-    lock.note();
+    lock.note({}, true);
   } finally {
     prototype.writeSync = writeSync;
     lock.close();

@@ -280,7 +280,7 @@ Deno.test("the time that a lock file tells survives a power cut, also after othe
   disk.makeDirectory("d");
   const lock = disk.lock("d");
   disk.syncDirectory("d");
-  lock.note();
+  lock.note({}, true);
   lock.close();
   disk.lock("d");
   disk.crash();

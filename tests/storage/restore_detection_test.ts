@@ -1,0 +1,109 @@
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import type { SimDisk } from "../../src/platform/virtual/disk.ts";
+import { putBack, saveDirectory } from "../../src/sim/disk_copies.ts";
+import { StorageBlockedError } from "../../src/storage/errors.ts";
+import { segmentName } from "../../src/storage/segment_format.ts";
+import { appendAndSync, Crash, entry, makeDisk, open, persist } from "./log_fixture.ts";
+
+const VOTE = { currentTerm: 3, votedFor: 1 };
+const STALL_MS = 2_000;
+
+/** Changes the log in every way: append, rotate, undo a write on a full disk, truncate a torn tail, seal. */
+function exerciseLog(disk: SimDisk): void {
+  const { storage } = open(disk);
+  appendAndSync(storage, persist(VOTE, entry(1, 3, 5_000)));
+  storage.append(persist(undefined, entry(2, 3, 10)));
+  appendAndSync(storage, persist(undefined, entry(3, 3, 10)));
+  for (const freeBytes of [0, 8, 40, 100]) {
+    disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, freeBytes);
+    try {
+      storage.append(persist(undefined, entry(4, 3, 500)));
+    } catch (error) {
+      if (!(error instanceof StorageBlockedError)) throw error;
+    }
+  }
+  disk.capacityBytes = Infinity;
+  disk.openAppend(`d/${segmentName(2)}`, { create: false }).append(new Uint8Array(9).fill(7));
+  disk.killProcess();
+  open(disk).storage.close();
+}
+
+/**
+ * Kills the process at step `killAt`, and returns its disk; undefined if it finished first. A step is a disk operation
+ * or a clock reading, which includes stamping a file. `stallAt` is one slow step, or makes every disk operation slow.
+ */
+function killDuringExercise(killAt: number, stallAt: number | "operations"): SimDisk | undefined {
+  let [nowMs, step] = [1_000_000, 0];
+  let image: { bytes: Uint8Array; changedMs: number; path: string }[] | undefined;
+  const advance = () => {
+    if (step === stallAt) nowMs += STALL_MS;
+    // An image instead of an exception: no cleanup code runs after kill -9.
+    if (step++ === killAt) {
+      image = disk.paths().map((path) => ({
+        path,
+        bytes: disk.read(path),
+        changedMs: disk.changedMsOf(path),
+      }));
+    }
+    return nowMs;
+  };
+  const disk: SimDisk = makeDisk(0, {}, advance);
+  disk.beforeOperation = () => {
+    advance();
+    if (stallAt === "operations") nowMs += STALL_MS;
+  };
+  exerciseLog(disk);
+  if (image === undefined) return undefined;
+  const killed = makeDisk(0, {}, () => nowMs);
+  killed.makeDirectory("d");
+  for (const { path, bytes, changedMs } of image) {
+    nowMs = changedMs;
+    killed.replaceFile(path, bytes);
+  }
+  nowMs += 600_000;
+  return killed;
+}
+
+Deno.test("kill -9 at any step, after a stall at any step, does not look like a restore", () => {
+  for (let killAt = 0;; killAt++) {
+    const recentSteps = Array.from({ length: 16 }, (_, back) => killAt - back);
+    for (const stallAt of ["operations" as const, ...recentSteps]) {
+      const disk = killDuringExercise(killAt, stallAt);
+      if (disk === undefined) return assert(killAt > 50);
+      disk.lock("d").close(); // a start that fails before recovery
+      for (const start of [1, 2]) {
+        assertEquals(open(disk).storage.report.copied, undefined, JSON.stringify({ killAt, stallAt, start }));
+        disk.killProcess();
+      }
+    }
+  }
+});
+
+for (const restored of ["all files", "only the log"]) {
+  for (const when of ["after kill -9", "after a clean stop", "before a clean stop"]) {
+    Deno.test(`restoring ${restored} in place ${when} is detected at every start`, () => {
+      let nowMs = 1_000;
+      const disk = makeDisk(0, {}, () => nowMs);
+      const path = `d/${segmentName(1)}`;
+      const { storage } = open(disk);
+      appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
+      const [backup, oldLog] = [saveDirectory(disk, "d"), disk.read(path)];
+      appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
+      if (when === "after a clean stop") storage.close();
+      nowMs += 10_000;
+      if (when === "before a clean stop") disk.remove(path);
+      if (restored === "all files") putBack(disk, "d", backup);
+      else disk.replaceFile(path, oldLog);
+      if (when === "before a clean stop") storage.close();
+      disk.beforeOperation = (operation) => {
+        if (operation === "rename") throw new Crash();
+      };
+      for (let start = 0; start < 2; start++) {
+        disk.killProcess();
+        const { storage } = open(disk);
+        assertEquals(storage.recovered.recall, "copied");
+        assertThrows(() => storage.append(persist({ currentTerm: 4, votedFor: 0 })), Crash);
+      }
+    });
+  }
+}
