@@ -29,9 +29,7 @@ export function maybeBeginLife(state: ServerState, node: NodeId, request: Rejoin
   if (member === undefined || member.admission === round || whyNotYet(state, state.role) !== undefined) {
     return;
   }
-  // With two voters, the other one alone is no majority, so the entry could never be committed. It would shut out for
-  // ever a member whose directory may yet come back.
-  if (state.voters.includes(node) && state.voters.length - 1 < state.quorum) return;
+  if (state.voters.includes(node) && !confirmQuorumWithout(state, state.role, node, round)) return;
   const { members } = state.configuration;
   const life = state.log.lastIndex + 1;
   appendMembers(
@@ -40,6 +38,29 @@ export function maybeBeginLife(state: ServerState, node: NodeId, request: Rejoin
     members.map((each) => each.id === node ? { ...each, life, admission: round } : each),
   );
   beginAnew(state, state.role, node);
+}
+
+/**
+ * Whether a quorum that excludes `node` has acknowledged a heartbeat sent after its request; the first call starts the
+ * check. Without such a quorum (with two voters there never is one) the entry could not commit, yet it would fence off
+ * a data directory that may come back intact.
+ */
+function confirmQuorumWithout(
+  state: ServerState,
+  leader: Leader,
+  node: NodeId,
+  requestRound: number,
+): boolean {
+  const progress = leader.progress.get(node);
+  if (progress === undefined) return false;
+  if (progress.rejoin?.requestRound !== requestRound) {
+    progress.rejoin = { requestRound, heartbeatRound: leader.reads.round + 1 };
+  }
+  const { heartbeatRound } = progress.rejoin;
+  const confirmed = state.voters.filter((voter) =>
+    voter === state.id || (voter !== node && (leader.progress.get(voter)?.readRound ?? 0) >= heartbeatRound)
+  );
+  return confirmed.length >= state.quorum;
 }
 
 /** Whether the question was asked after the present life of `node` began, and after it last answered a heartbeat. */

@@ -64,6 +64,8 @@ export interface Progress {
    * was already acknowledged. If the follower says the same in this round or a later one, it has forgotten entries.
    */
   doubt: { readonly round: number; readonly matchIndex: number } | undefined;
+  /** The follower's pending rejoin request, and the heartbeat round that a quorum must acknowledge first. */
+  rejoin: { readonly requestRound: number; readonly heartbeatRound: number } | undefined;
   /** For a learner: the index that it must reach in the present pass of catching up, and when that pass began. */
   catchUp: { upTo: number; beganMs: number };
   /** For a removed member: until when the leader still tells it so. */
@@ -136,6 +138,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     sinceRound,
     movedRound: 0,
     doubt: undefined,
+    rejoin: undefined,
     catchUp: { upTo: lastLogIndex, beganMs: nowMs },
     leavesMs: undefined,
     comparison: {

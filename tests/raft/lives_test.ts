@@ -57,7 +57,22 @@ function secondQuestion(leader: TestServer, round: number, from: NodeId = 3): Re
 
 /** What a node is told when it asks to begin anew, and goes on asking. */
 function askedBy(leader: TestServer, round: number, from: NodeId = 3) {
-  return answerTo(leader, secondQuestion(leader, round, from), from);
+  return repeatRequest(leader, secondQuestion(leader, round, from), from);
+}
+
+/** Sends a request before and after a heartbeat, which node 2 acknowledges without committing anything. */
+function repeatRequest(leader: TestServer, request: RejoinRequest, from: NodeId = 3) {
+  const first = answerTo(leader, request, from);
+  if (leader.view.role !== "leader" || memberOf(leader, 2) === undefined) return first;
+  leader.wait(HEARTBEAT_MS);
+  leader.settle();
+  const { part, currentTerm: term, commitIndex } = leader.view;
+  const readRound = part.name === "leader" ? part.reads.round : 0;
+  leader.receiveDurably(
+    2,
+    appendResponse({ term, matchIndex: commitIndex, prevLogIndex: commitIndex, readRound }),
+  );
+  return answerTo(leader, request, from);
 }
 
 function memberOf(server: TestServer, node: NodeId): Member | undefined {
@@ -94,9 +109,9 @@ Deno.test("a question that repeats no answer of this leader begins no life: nobo
   const leader = leaderWithoutThree();
   const question = secondQuestion(leader, ROUND);
   assertEquals(leader.view.lastLogIndex, 1, "the first question");
-  answerTo(leader, { ...question, answerTerm: 1 });
+  repeatRequest(leader, { ...question, answerTerm: 1 });
   assertEquals(leader.view.lastLogIndex, 1, "one that repeats the answer of an earlier leader");
-  answerTo(leader, question);
+  repeatRequest(leader, question);
   assertEquals(memberOf(leader, 3)?.admission, ROUND);
 });
 
@@ -105,7 +120,7 @@ Deno.test("nor does a question from before the last word of the present life", (
   const late = secondQuestion(leader, ROUND);
   acknowledge(leader, 3);
   waitWithoutThree(leader);
-  assertEquals([answerTo(leader, late).answer.isElsewhere, leader.view.lastLogIndex], [false, 1]);
+  assertEquals([repeatRequest(leader, late).answer.isElsewhere, leader.view.lastLogIndex], [false, 1]);
   askedBy(leader, ROUND);
   assertEquals(memberOf(leader, 3)?.admission, ROUND, "the same question, asked now");
 });
@@ -115,7 +130,18 @@ Deno.test("nor does a question from before that life began, though the life has 
   const late = secondQuestion(leader, ROUND);
   askedBy(leader, ROUND + 1);
   waitWithoutThree(leader);
-  assertEquals([answerTo(leader, late).answer.life, leader.view.lastLogIndex], [2, 2]);
+  assertEquals([repeatRequest(leader, late).answer.life, leader.view.lastLogIndex], [2, 2]);
+});
+
+Deno.test("a voter is fenced off only after the others acknowledge a heartbeat sent after its request", () => {
+  const leader = leaderWithoutThree();
+  const request = secondQuestion(leader, ROUND);
+  answerTo(leader, request);
+  acknowledge(leader, 2); // an earlier heartbeat
+  answerTo(leader, request);
+  assertEquals(memberOf(leader, 3)?.life, 0);
+  repeatRequest(leader, request);
+  assertEquals(memberOf(leader, 3)?.life, 2);
 });
 
 Deno.test("what it acknowledged before does not help to commit that", () => {

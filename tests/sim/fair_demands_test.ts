@@ -109,6 +109,8 @@ Deno.test("a node is not sound when the log has a later life of it, though no fa
   c.crash(3);
   c.advance(2_000);
   c.directories.askElsewhere(3, 1, 77);
+  c.advance(300); // the leader checks its quorum
+  c.directories.askElsewhere(3, 1, 77);
   world.soundness.forgive(3); // a late question of its own comes without a word to the simulator
   c.until("node 1 has noted a new life", () => c.directories.lifeOf(3, { at: 1 }) > 0);
   assertEquals(world.soundness.sound, [1, 2]);

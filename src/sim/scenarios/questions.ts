@@ -52,11 +52,18 @@ export const QUESTION_SCENARIOS = [
     c.put("x", "1");
     c.settle();
     // Node 3 starts once without its volume. The network keeps what it asks after the first answer.
-    const questions = c.hold((message, from, to) =>
-      message.type === "RejoinRequest" && message.answerTerm > 0 && from === 3 && to === 1
-    );
+    const holdRequests = (isWanted: () => boolean) =>
+      c.hold((message, from, to) =>
+        message.type === "RejoinRequest" && message.answerTerm > 0 && from === 3 && to === 1 && isWanted()
+      );
+    // A leader needs two requests: the first only starts its quorum check.
+    let isFirst = true;
+    const first = holdRequests(() => isFirst);
+    const questions = holdRequests(() => !isFirst);
     c.directories.exchange(3);
     c.restart(3);
+    c.until("the first request is held", () => first.count > 0);
+    isFirst = false;
     c.until("node 3 has asked again", () => questions.count > 0);
     c.directories.exchange(3);
     c.restart(3);
@@ -65,6 +72,8 @@ export const QUESTION_SCENARIOS = [
     c.advance(200);
     c.pause(3, 1_500);
     c.advance(700);
+    first.release();
+    c.advance(300);
     c.wipe(2);
     questions.release();
     c.advance(5);
@@ -72,6 +81,27 @@ export const QUESTION_SCENARIOS = [
     c.restart(2);
     c.until("node 2 has begun anew", () => c.hasCaughtUp(2));
     c.expectSame("x", c.get("x"), "2");
+  }),
+
+  scenario("volume-missing-once", {
+    nodes: 3,
+    says:
+      "a start without the volume does not cost a node its vote while the leader has no quorum without it",
+    source: "a volume that was not mounted for one start",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "1");
+    c.settle();
+    c.crash(3);
+    c.advance(700);
+    c.directories.exchange(3);
+    c.restart(3);
+    c.crash(2);
+    c.advance(1_500);
+    c.directories.exchange(3);
+    c.restart(3);
+    c.elect();
+    c.expectSame("x", c.get("x"), "1");
   }),
 
   scenario("life-that-never-began", {

@@ -1,0 +1,34 @@
+/** Faults in restore detection and rejoining. */
+import type { SourceMutant } from "../../tools/source_mutants.ts";
+
+export default [{
+  name: "rotation-not-announced",
+  file: "src/storage/write_ahead_log.ts",
+  find: "this.#noteTails(hardStateCrc, true);",
+  replace: "",
+  test: "tests/storage/restore_detection_test.ts",
+}, {
+  name: "older-log-passes-as-announced",
+  file: "src/storage/directory_opening.ts",
+  find: "tail === tails.pending &&",
+  replace: "",
+  test: "tests/storage/restore_detection_test.ts",
+}, {
+  name: "note-covers-any-log",
+  file: "src/storage/directory_opening.ts",
+  find: "isNoted ? notedMs : 0",
+  replace: "notedMs",
+  test: "tests/storage/restore_detection_test.ts",
+}, {
+  name: "start-overwrites-lock-ctime",
+  file: "src/storage/lock_file.ts",
+  find: "this.tails?.pending === undefined",
+  replace: "true",
+  test: "tests/storage/restore_detection_test.ts",
+}, {
+  name: "voter-fenced-without-quorum",
+  file: "src/raft/new_lives.ts",
+  find: "leader.reads.round + 1",
+  replace: "0",
+  test: "tests/raft/lives_test.ts",
+}] satisfies SourceMutant[];
