@@ -7,7 +7,7 @@
 import type { DraftyError } from "../../packraft/drafty_error.ts";
 import type { NotNowError, RefusedError, RequestError, UnauthenticatedError } from "../client/errors.ts";
 import type { ConfigError } from "../config/errors.ts";
-import { type ClusterNotice, plainAdviceOf } from "../explanation/advice.ts";
+import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../explanation/advice.ts";
 import { forCount, nodeList } from "../explanation/phrases.ts";
 import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
@@ -152,6 +152,8 @@ export function clusterAdviceOf(notice: ClusterNotice): string {
       return `"drafty adopt" lets ${nodeList(notice.copied)} go on without ${
         forCount(notice.away.length, "it", "them")
       }`;
+    case "voterSuperseded":
+      return `stop all nodes and run "drafty recover DIR" on ${formatBestDirectory(notice.intact)}`;
     case "onlyStaleReads":
       return "reads with --stale are served";
   }

@@ -100,7 +100,13 @@ function committedBy(statuses: readonly NodeStatus[]): number {
 }
 
 function leaderless(statuses: readonly NodeStatus[]): string | undefined {
-  return statuses.some(({ leader }) => leader !== null) ? undefined : "no leader is known";
+  if (statuses.some(({ leader }) => leader !== null)) return undefined;
+  const running = statuses.filter(({ reachable }) => reachable);
+  const isBootstrapping = running.length > 0 &&
+    running.every(({ role, term }) => role === "rejoining" && term === 0);
+  return isBootstrapping
+    ? "no leader is known (a new cluster waits for all its members to start)"
+    : "no leader is known";
 }
 
 /** Why these nodes are not well; undefined if one leads, and all others follow it and have the committed entries. */

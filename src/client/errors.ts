@@ -47,7 +47,10 @@ export abstract class ClientError extends DraftyError {
   }
 }
 
-/** Nodes answer, but none leads: a majority is down or unreachable. Nothing was done. */
+/**
+ * Nodes respond, but there is no leader: a majority is down or unreachable, or a new cluster is waiting for all its
+ * members (`reason` is "bootstrapping"). Nothing was done.
+ */
 export class NoLeaderError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
   override readonly name = "NoLeaderError";

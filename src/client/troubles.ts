@@ -79,6 +79,14 @@ export class Troubles {
       );
     }
     if (kinds.has("noLeader") || kinds.has("redirected")) {
+      const responses = troubles.filter(([, { kind }]) => kind === "noLeader" || kind === "redirected");
+      if (responses.every(([, { reason }]) => reason === "bootstrapping")) {
+        return new NoLeaderError(
+          `no leader ${after}: the nodes that responded have no data yet, and a new cluster waits for all its ` +
+            "members; start the remaining nodes",
+          "bootstrapping",
+        );
+      }
       return new NoLeaderError(`no leader ${after}: a majority of the nodes must run and reach each other`);
     }
     if (kinds.size === 1 && kinds.has("unreachable")) {
@@ -107,7 +115,7 @@ function troubleOf(attempt: Attempt, atMs: number): Trouble | undefined {
   }
   if (response.type !== "ErrorResponse") return undefined;
   const { code, message, reason } = response;
-  if (code === "noLeader") return { kind: "noLeader", text: " knows no leader", atMs };
+  if (code === "noLeader") return { kind: "noLeader", text: " knows no leader", reason, atMs };
   if (code !== "noSpace") return { kind: "refused", text: `: ${message}`, atMs };
   return reason === ""
     ? { kind: "noSpace", text: " has no room", atMs }

@@ -24,6 +24,8 @@ export type ClusterNotice =
   | { readonly code: "membersMoved" }
   /** Nodes whose files were copied wait for others, which may be gone for good. */
   | { readonly code: "copiesWait"; readonly copied: readonly number[]; readonly away: readonly number[] }
+  /** The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still count. */
+  | { readonly code: "voterSuperseded"; readonly intact: readonly number[] }
   /** Nobody leads, so only stale reads are served. */
   | { readonly code: "onlyStaleReads" };
 
@@ -44,7 +46,13 @@ export function plainAdviceOf(notice: ClusterNotice): string {
       return `${nodeList(notice.copied)} can be adopted, to go on without ${
         forCount(notice.away.length, "it", "them")
       }`;
+    case "voterSuperseded":
+      return `recover the cluster from ${formatBestDirectory(notice.intact)}`;
     case "onlyStaleReads":
       return "stale reads are served";
   }
+}
+
+export function formatBestDirectory(nodes: readonly number[]): string {
+  return `the ${nodes.length === 1 ? "" : "most up-to-date "}data directory of ${nodeList(nodes)}`;
 }

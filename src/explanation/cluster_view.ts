@@ -84,6 +84,27 @@ export class ClusterView {
     return this.voters.includes(node);
   }
 
+  /**
+   * Whether a node runs an incarnation that a later one has superseded. It is notified once that entry is known to be
+   * committed. Until then, candidates that have the entry silently discard its votes.
+   */
+  isSuperseded({ node, role, roleReason, configuration }: NodeReport): boolean {
+    if (role === "rejoining") return /knows that it has forgotten|its own log says/.test(roleReason);
+    const incarnation = ({ members }: Configuration) => members.find(({ id }) => id === node)?.life ?? 0;
+    return this.reports.some((other) =>
+      incarnation(other.configuration) > incarnation(configuration) && isLong(other.roleMs, other) &&
+      other.votes.some(({ id, answer }) => id === node && answer === "none")
+    );
+  }
+
+  /** The reachable voters whose votes count. */
+  get eligibleVoters(): number[] {
+    return this.reports.filter((report) =>
+      this.isVoter(report.node) && report.role !== "rejoining" && !this.isSuperseded(report)
+    )
+      .map(({ node }) => node);
+  }
+
   /** The address where a silent node was looked for, and the result. Undefined if the node answers. */
   missingAt(node: number): string | undefined {
     return this.#missing.get(node);

@@ -33,6 +33,7 @@ export function explainNoLeader(view: ClusterView): string[] {
       .filter((report) => notBegun === undefined || !hasEmptyDisk(report))
       .flatMap((report) => explainOther(view, report)),
     ...adviseCopied(view),
+    ...isUncertain ? [] : adviseSuperseded(view),
     ...isUncertain
       ? []
       : [`writes and linearizable reads wait for a leader; ${view.adviceOn({ code: "onlyStaleReads" })}`],
@@ -86,7 +87,7 @@ function explainDeposed(view: ClusterView, { leader, term, by }: Claim): string[
  * Nodes with empty disks begin only when every other voter has answered. They then know whether the cluster is new or
  * they have lost their data. A majority is not enough, which surprises people who start the last node later.
  */
-function whyNotBegun(view: ClusterView): string | undefined {
+export function whyNotBegun(view: ClusterView): string | undefined {
   const here = view.reports.filter(({ node }) => view.isVoter(node));
   const away = view.voters.filter((voter) => !here.some(({ node }) => node === voter));
   if (here.length === 0 || away.length === 0 || !here.every(hasEmptyDisk)) return undefined;
@@ -116,6 +117,26 @@ function adviseCopied(view: ClusterView): string[] {
   ];
 }
 
+/** See "Exception: a superseded data directory" in docs/correctness.md. */
+function adviseSuperseded(view: ClusterView): string[] {
+  const intact = view.eligibleVoters;
+  if (intact.length >= view.quorum) return [];
+  const causes = view.reports.filter((report) => view.isVoter(report.node) && view.isSuperseded(report)).map((
+    { node },
+  ) =>
+    `the vote of node ${node} does not count: it has also run with other data (for example, without its volume), ` +
+    "so its data directory may lack writes that it acknowledged"
+  );
+  const down = view.missing.filter((node) => view.isVoter(node));
+  if (causes.length === 0 || down.length === 0 || intact.length === 0) return causes;
+  return [
+    ...causes,
+    `start ${nodeList(down)} to resume without data loss; only if that is impossible, ${
+      view.adviceOn({ code: "voterSuperseded", intact })
+    }, which loses any writes that only other nodes have`,
+  ];
+}
+
 /** A report has only the newest members. The nodes also wait for those before, until the change is committed. */
 function adviseRemoved({ configuration: { index }, reports }: ClusterView): string[] {
   if (reports.some(({ commitIndex }) => commitIndex >= index)) return [];
@@ -133,8 +154,7 @@ function hasEmptyDisk({ role, roleReason }: NodeReport): boolean {
 function whyTooFew(view: ClusterView): string | undefined {
   const { voters, quorum } = view;
   const answering = voters.filter((voter) => view.reportOf(voter) !== undefined);
-  const able = view.reports.filter(({ node, role }) => view.isVoter(node) && role !== "rejoining")
-    .map(({ node }) => node);
+  const able = view.eligibleVoters;
   const only = (nodes: readonly number[]) => nodes.length === 0 ? "none" : `only ${nodeList(nodes)}`;
   if (answering.length < quorum) {
     const verb = forCount(answering.length, "answers", "answer");

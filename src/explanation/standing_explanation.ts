@@ -65,7 +65,8 @@ function answersTo(
 /** The nodes that answer here, but have not answered this node's request for votes for long, though they may vote. */
 function unheardBy(view: ClusterView, report: NodeReport): number[] {
   if (!isLong(report.roleMs, report)) return [];
-  const mayVote = (other: NodeReport | undefined) => other !== undefined && other.role !== "rejoining";
+  const mayVote = (other: NodeReport | undefined) =>
+    other !== undefined && other.role !== "rejoining" && !view.isSuperseded(other);
   return report.votes.filter(({ id, answer }) => answer === "none" && mayVote(view.reportOf(id)))
     .map(({ id }) => id);
 }

@@ -8,6 +8,7 @@ import type { ClusterAdviser } from "../explanation/advice.ts";
 import { ClusterView, isLong, isSilent, silentFollowersOf } from "../explanation/cluster_view.ts";
 import type { ClusterReports, NodeReport, Target } from "../explanation/cluster_reports.ts";
 import { explainCluster } from "../explanation/explanation.ts";
+import { whyNotBegun } from "../explanation/leaderless_explanation.ts";
 import { freeBytesOf, keyCountOf } from "../explanation/node_status.ts";
 import { reasonText } from "../explanation/phrases.ts";
 import { isRejection, type Silence, SILENCES } from "../explanation/silence.ts";
@@ -77,7 +78,9 @@ export function pictureOf(
     wallMs,
     clusterId: first?.host.clusterId ?? "",
     clusterUid: first?.host.clusterUid ?? "",
-    verdict: verdictOn(nodes, leader, deafness),
+    verdict: whyNotBegun(view) === undefined
+      ? verdictOn(nodes, leader, deafness)
+      : { mood: "down", text: "Waiting for all members to start" },
     leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
     sentences: explainCluster(cluster, advise),

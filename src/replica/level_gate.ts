@@ -38,7 +38,7 @@ export function refusalOfCommand(
   if (isReached && !hasOtherLevels(committed, known)) return undefined;
   const { leader, configuration } = raft.view();
   // The leader may know more. The command must not wait in the queue here: this server may lead by the next flush.
-  if (!raft.isLeader) return notLeader(leader, raft.addressOf(leader));
+  if (!raft.isLeader) return notLeader(raft.view(), raft.addressOf(leader));
   const neededVersion = known[level - 1];
   // A new leader does not know yet that the level in its log is committed. If it is too old for that level, or has another
   // name for it, it ends as soon as it applies it. Either way the next attempt may succeed.

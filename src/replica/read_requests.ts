@@ -109,7 +109,7 @@ export class ReadRequests<Asker> {
   /** A state that may have lost something answers nothing: an empty disk knows of no key. */
   #answerStale(asker: Asker, read: Read): void {
     const { raft, answer } = this.#desk;
-    if (raft.view().role === "rejoining") answer(asker, [rejoining()]);
+    if (raft.view().role === "rejoining") answer(asker, [rejoining(raft.view())]);
     else this.#answerFromHere(asker, read, () => ageOf(raft.view()));
   }
 

@@ -167,8 +167,8 @@ export class Requests<Asker> {
     const { token } = refused;
     const askers = this.writes.take(token)?.askers ?? this.reads.take(token) ??
       this.cluster.takeRefused(refused);
-    const { leader } = this.#raft.view();
-    const response = refusalOf(refused) ?? notLeader(leader, this.#raft.addressOf(leader));
+    const view = this.#raft.view();
+    const response = refusalOf(refused) ?? notLeader(view, this.#raft.addressOf(view.leader));
     for (const asker of askers) this.#answer(asker, response);
   }
 
@@ -187,7 +187,7 @@ export class Requests<Asker> {
   /** Shows the state as it is here: a client that has to be sure of earlier writes reads first. */
   #subscribe(asker: Asker, question: Uint8Array): void {
     if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
-    if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining());
+    if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining(this.#raft.view()));
     const news = newsFor(this.#options.store, question, () => this.#isIsolated());
     if (!(news instanceof NewsStream)) return this.#answer(asker, news);
     if (this.#streams.add(news).size === 1) this.#raft.step({ kind: "watched", isWatched: true });

@@ -149,17 +149,27 @@ export function refusalOf(
 
 /** Where to go instead, or that nobody is known to lead. */
 export function notLeader(
-  leader: NodeId,
+  view: RaftView,
   address: { readonly host: string; readonly clientPort: number } | undefined,
 ): ClientResponse {
   return address === undefined
-    ? error("noLeader", "notDone", RETRY_AFTER_MS, "no leader is known here; an election may be under way")
-    : { type: "RedirectResponse", leader, host: address.host, clientPort: address.clientPort };
+    ? bootstrapping(view) ??
+      error("noLeader", "notDone", RETRY_AFTER_MS, "no leader is known here; an election may be under way")
+    : { type: "RedirectResponse", leader: view.leader, host: address.host, clientPort: address.clientPort };
+}
+
+/** The response of an empty node that has seen no sign of an existing cluster; undefined for any other node. */
+function bootstrapping({ part }: RaftView): ClientResponse | undefined {
+  if (part.name !== "rejoining" || part.recall !== "new") return undefined;
+  if (part.answers.values().some(({ term }) => term > 0)) return undefined;
+  const message = "this node has no data yet; a new cluster waits for all its members to start";
+  return error("noLeader", "notDone", RETRY_AFTER_MS, message, "bootstrapping");
 }
 
 /** The node does not know what it has forgotten: others do. */
-export function rejoining(): ClientResponse {
-  return error("noLeader", "notDone", RETRY_AFTER_MS, "this node has lost a part of its past; ask another");
+export function rejoining(view: RaftView): ClientResponse {
+  return bootstrapping(view) ??
+    error("noLeader", "notDone", RETRY_AFTER_MS, "this node has lost a part of its past; ask another");
 }
 
 /** The node cannot say that nothing has happened. */

@@ -198,6 +198,13 @@ statusTest("client status exits with 8 when no node answers", async () => {
   assertStringIncludes(err, `drafty: cannot reach ${server}: start the nodes, or check the addresses\n`);
 });
 
+statusTest("client status reports that a new cluster waits for all its members", async ({ first }) => {
+  first.handler = (request) => answerOf(request, report(1, { leader: 0, term: 0, role: "rejoining" }));
+  const { exitCode, err } = await run("client", "--server", nameOf(first.address), "status");
+  assertEquals(exitCode, 8);
+  assertStringIncludes(err, "new cluster");
+});
+
 statusTest("client status exits with 8 when nodes answer and none knows a leader", async ({ first }) => {
   first.handler = (request) => answerOf(request, report(1, { leader: 0, role: "candidate" }));
   const { exitCode, out, err } = await run("client", "--server", nameOf(first.address), "status");
@@ -314,7 +321,10 @@ statusTest(
     const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
     Deno.writeTextFileSync(config, running.join("\n\n"));
     const { exitCode, err } = await waitInVain({ config, wait: "leader" });
-    assertEquals([exitCode, err], [8, "drafty: no leader is known after 1.0 s: drafty explain says why\n"]);
+    assertEquals([exitCode, err], [
+      8,
+      "drafty: no leader is known (a new cluster waits for all its members to start) after 1.0 s: drafty explain says why\n",
+    ]);
   },
 );
 

@@ -237,3 +237,23 @@ Deno.test("explainCluster() names no command, unless the program gives its own w
     ],
   );
 });
+
+Deno.test("a superseded data directory is diagnosed with its remedy, without blaming the network", () => {
+  const members = voters(3).members.map((one) => one.id === 3 ? { ...one, life: 58 } : one);
+  const candidate = report(1, {
+    ...ASKING,
+    roleMs: 4_000,
+    configuration: { ...voters(3), index: 58, members },
+    votes: [{ id: 2, ...UNANSWERED }, { id: 3, ...UNANSWERED }],
+  });
+  const diagnose = (...others: NodeReport[]) => {
+    const text = explainCluster(cluster([candidate, ...others]), clusterAdviceOf).join(" ");
+    return { recover: /drafty recover.* of node 1/.test(text), network: text.includes("network") };
+  };
+  const notified = { role: "rejoining", roleReason: "node 1 knows that it has forgotten something" } as const;
+  assertEquals(diagnose(report(3, ASKING)), { recover: true, network: false });
+  assertEquals(diagnose(report(3, { leader: 0, ...notified })), { recover: true, network: false });
+  assertEquals(diagnose(report(2, ASKING), report(3, ASKING)), { recover: false, network: true });
+  const current = report(3, { ...ASKING, configuration: candidate.configuration });
+  assertEquals(diagnose(current), { recover: false, network: true });
+});

@@ -68,6 +68,8 @@ Deno.test("a follower lags behind what its leader had a moment ago, and not behi
 Deno.test("without a leader, or with a full disk under it, no writes are taken: that is said first", () => {
   const waiting = [1, 2, 3].map((node) => answer(report(node, { leader: 0 })));
   assertEquals(picture(waiting).verdict, { mood: "down", text: "Nobody leads" });
+  const empty = answer(report(1, { leader: 0, role: "rejoining", roleReason: "its disk is empty" }));
+  assertEquals(picture([empty]).verdict, { mood: "down", text: "Waiting for all members to start" });
   assertEquals(picture([]).verdict, { mood: "down", text: "No node answers" });
   const full = [answer(leader({ writeObstacle: "noSpace" })), answer(report(2)), answer(report(3))];
   assertEquals(picture(full).verdict, { mood: "down", text: "The disk of the leader, node 1, is full" });
