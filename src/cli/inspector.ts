@@ -1,6 +1,7 @@
 /**
  * On SIGUSR1, `deno run` starts its inspector at 127.0.0.1:9229 regardless of permissions, which lets any local user run
  * code in the process. Neither a flag nor a signal listener prevents that, so every command closes it immediately.
+ * This is the fallback for when the signal is not blocked at launch (see `tools/build.ts`).
  *
  * @module
  */

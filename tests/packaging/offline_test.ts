@@ -19,6 +19,8 @@ client_port = 9001
 /** Starts a node, asks it, and ends it. */
 const SERVE = `"$0" --node 1 >node.log 2>&1 & node=$!
 "$0" client put colour green --timeout 60s && "$0" client get colour
+cat /proc/$node/status >node.status
+"$0" client lock l --timeout 60s -- cat /proc/self/status >program.status
 kill $node; wait $node`;
 
 testOnProcesses(
@@ -44,6 +46,10 @@ testOnProcesses(
       assertEquals(await run(program, "--version"), `drafty ${VERSION}\n`);
       assertStringIncludes(await run(program, "help"), "Usage: drafty COMMAND");
       assertMatch(await run("sh", "-c", SERVE, program), /^OK\ngreen\n$/);
+      const isScript = await run("head", "-c2", program) === "#!";
+      const canBlock = await run("sh", "-c", "env --block-signal=USR1 echo yes || true") === "yes\n";
+      assertEquals(blocksSigusr1(`${folder}/node.status`), isScript && canBlock);
+      assertEquals(blocksSigusr1(`${folder}/program.status`), false);
       assertMatch(await run(program, "sim", "--seeds", "1"), /\b1, 0 failed/);
     } finally {
       await Deno.remove(folder, { recursive: true });
@@ -51,6 +57,12 @@ testOnProcesses(
   },
   processProblem ?? await namespaceProblem(),
 );
+
+/** Reads a copy of /proc/PID/status. SIGUSR1 is signal 10, which is bit 9 of the mask. */
+function blocksSigusr1(path: string): boolean {
+  const mask = /^SigBlk:\s*(\w+)/m.exec(Deno.readTextFileSync(path))?.[1];
+  return (BigInt(`0x${mask}`) & 1n << 9n) !== 0n;
+}
 
 async function namespaceProblem(): Promise<string | undefined> {
   const [program = "", ...args] = [...WITHOUT_NETWORK, "true"];
