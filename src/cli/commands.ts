@@ -130,7 +130,7 @@ With --json, standard output is one JSON value, and an error is one on standard 
 {"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. At a prompt each command has one line on standard output, errors too.
 
 Exit codes: 0 done, 1 no such key, a condition that does not hold, or not handed over, 2 usage or a change that makes no
-sense, 3 configuration, 6 no room on the disk, 7 another cluster answers, 8 no leader, no answer or no lock in time,
+sense, 3 configuration, 6 no room on the disk, 7 token rejected or wrong cluster, 8 no leader, no answer or no lock in time,
 9 a lock was lost.`,
     examples: [
       "drafty client put colour green",
@@ -173,7 +173,7 @@ answer in time.`,
     details:
       `Asks all nodes that are known, and the members that they tell of, and says in sentences what they know.
 
-Exit codes: 0 explained, 2 usage, 3 configuration, 7 another cluster answers, 8 no node answers.`,
+Exit codes: 0 explained, 2 usage, 3 configuration, 7 token rejected or wrong cluster, 8 no node answers.`,
     examples: ["drafty explain", "drafty explain --node 3", "drafty explain --server 127.0.0.1:9001 --json"],
     load: async () => (await import("./explain_command.ts")).runExplain,
   },

@@ -56,7 +56,7 @@ export function hintOf(error: DraftyError): string | undefined {
     case "foreignAddress":
       return 'listen = "0.0.0.0" in cluster.toml, or --listen 0.0.0.0:PEER:CLIENT';
     case "unauthenticated":
-      return "put the token into DRAFTY_TOKEN, or name a file with --token-file";
+      return "put a valid token into DRAFTY_TOKEN, or name a file with --token-file";
     case "exposed":
       return '"drafty cert init" and "drafty token add operator --role admin" begin what protects it; ' +
         "to run without that, give --insecure, or insecure = true in cluster.toml";

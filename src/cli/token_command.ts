@@ -83,8 +83,10 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
 
 function list(given: Arguments, io: CliIo): number {
   const { grants } = new TokenFile(given);
+  const isPrevious = (name: string, index: number) =>
+    index < grants.findLastIndex((grant) => grant.name === name);
   if (given.flags.has("json")) {
-    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash }) => ({
+    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash }, index) => ({
       name,
       role,
       scopes: scopes === "everywhere" ? null : scopes.map(({ space, prefix }) => ({
@@ -92,13 +94,18 @@ function list(given: Arguments, io: CliIo): number {
         prefix: prefix.length === 0 ? null : jsonOfKey(space, prefix),
       })),
       has_token: tokenHash !== undefined,
+      ...(isPrevious(name, index) ? { previous: true } : {}),
     }))));
   } else {
-    const rows = grants.map((grant) => [
+    const rows = grants.map((grant, index) => [
       grant.name,
       grant.role,
       scopesText(grant),
-      grant.tokenHash === undefined ? "certificate" : "token",
+      grant.tokenHash === undefined
+        ? "certificate"
+        : isPrevious(grant.name, index)
+        ? "previous token (not retired)"
+        : "token",
     ]);
     io.out(rows.length === 0 ? "no tokens\n" : table(["name", "role", "for", "known by"], rows, io));
   }

@@ -175,6 +175,12 @@ function checkedToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
   if (typeof token !== "string") throw new RequestError(`token is ${kindOf(token)}; give text`);
   if (/^[\x21-\x7e]+$/.test(token) && token.length <= MAX_TOKEN_BYTES) return token;
+  if (token !== token.trim()) {
+    throw new RequestError(
+      "token starts or ends with whitespace, such as a file's final newline; trim() it",
+      "untrimmedToken",
+    );
+  }
   throw new RequestError(
     `token has ${token.length} characters; give 1 to ${MAX_TOKEN_BYTES} of plain ASCII, without spaces`,
   );

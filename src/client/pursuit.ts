@@ -263,7 +263,7 @@ function brokenOff(
   }
   const why = outcome.kind === "answered" ? reasonIn(last) : outcome.reason;
   const fix = request.type === "SubscribeRequest"
-    ? "subscribe again, and mind that news may have come meanwhile"
+    ? "watch() resumes automatically; after subscribe(), subscribe again and expect missed events"
     : "ask again for all of it";
   return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ${fix}`);
 }

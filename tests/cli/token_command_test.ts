@@ -202,6 +202,8 @@ tokenTest(
     const secret = new TextEncoder().encode((await token("rotate", "shop")).out.trim());
     const rotated = { ...shop, tokenHash: new Uint8Array(await crypto.subtle.digest("SHA-256", secret)) };
     assertEquals<unknown>(grants(), [shop, backup, rotated]);
+    const listed: { previous?: true }[] = JSON.parse((await token("list", "--json")).out);
+    assertEquals(listed.map(({ previous }) => previous), [true, undefined, undefined]);
     await token("rotate", "shop", "--retire");
     assertEquals<unknown>(grants(), [backup, rotated]);
 

@@ -53,14 +53,14 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     close: null,
   }],
   [store, {
-    database: null,
+    database: ["d"],
     databases: [],
     dropDatabase: ["d"],
     get: ["k"],
     put: ["k", "v"],
     delete: ["k"],
     deleteRange: [{}],
-    atomic: null,
+    atomic: [],
     list: [{}],
     count: [{}],
     snapshot: [[]],
@@ -166,4 +166,8 @@ Deno.test("Kv rejects mistaken options but ignores those of a wrapping library",
   await assertRejects(() => kv.delete(["k"], { versionstamp: "0" } as never), TypeError);
   assertThrows(() => kv.list({ prefix: [] }, { reversed: true } as never), TypeError);
   kv.atomic().set(["k"], 1, { expireIn: 1, retry: 3 } as never);
+});
+
+Deno.test("a token with a trailing newline is reported as such, not as having the wrong length", async () => {
+  await assertInvalid(() => new DraftyClient({ servers, token: "secret\n" }), "untrimmedToken");
 });

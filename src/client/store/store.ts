@@ -95,7 +95,8 @@ export class DraftyStore implements AsyncDisposable {
   /**
    * The database of this name in the same cluster. Its keys are tuples; `openKv` and `Deno.openKv` see the same data.
    */
-  database(name: string = DEFAULT_DATABASE): DraftyStore {
+  database(name: string = DEFAULT_DATABASE, options?: never): DraftyStore {
+    validateOptions("database()", options, {});
     return new DraftyStore(this.#calls, checkedDatabase(name));
   }
 
@@ -178,7 +179,8 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   /** Begins an atomic operation: checks and writes of which all are done, or none. */
-  atomic(): AtomicOperation {
+  atomic(options?: never): AtomicOperation {
+    validateOptions("atomic()", options, {});
     return new AtomicOperation(this.#calls, this.space);
   }
 
