@@ -259,7 +259,7 @@ export class DraftyClient {
   }
 
   /**
-   * Holds back this client's subsequent writes until the returned function is called. Their
+   * Holds back this client's subsequent writes, except urgent ones, until the returned function is called. Their
    * timeouts keep running. A watch uses this to determine its start version before those writes take effect.
    */
   holdWrites(): () => void {

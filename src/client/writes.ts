@@ -8,7 +8,6 @@
  */
 import {
   CLIENT_ID_BYTES,
-  type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
   type MachineField,
@@ -104,15 +103,16 @@ export class Writer {
     );
   }
 
-  /** Sends a write once the current barriers are released, or fails it at its deadline. */
-  defer(request: ClientRequest, limits: CallLimits, user: CallUser): void {
+  /** Calls `send` once the current barriers are released. The write's timeout keeps running. */
+  defer(write: SessionWrite, send: () => void): void {
     const cancelSend = this.barriers.defer(() => {
       cancelTimer();
-      this.caller.call(request, limits, user);
+      send();
     });
-    const cancelTimer = this.#platform.after(Math.max(0, limits.deadlineMs - this.#platform.now()), () => {
-      cancelSend();
-      user.failed(this.caller.timedOutUnsent(limits));
+    const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
+      // With a fixed client id, an expired write must still use up its sequence number: a rerun has to get the same ones.
+      if (!this.isIdChosen) cancelSend();
+      write.expire();
     });
   }
 
@@ -165,15 +165,20 @@ export class Write<Result> implements SessionWrite, CallUser {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
+    // Lease renewals bypass the barriers. Other writes wait outside the window, so that they cannot fill it meanwhile.
+    if (this.#writer.barriers.isBlocking && !this.isUrgent) this.#writer.defer(this, () => this.#enqueue());
+    else this.#enqueue();
+  }
+
+  #enqueue(): void {
+    this.#window = this.#writer.window;
     this.#window.add(this);
   }
 
   begin(session: WriteSession): void {
     if (this.#isExpired) return this.#window.end(session.sequence, false, this.sizeBytes);
     this.#sequence = session.sequence;
-    const request = this.#kind.requestOf(session, this.#subject, this.#value);
-    if (this.#writer.barriers.isBlocking) this.#writer.defer(request, this.#limits, this);
-    else this.#writer.caller.call(request, this.#limits, this);
+    this.#writer.caller.call(this.#kind.requestOf(session, this.#subject, this.#value), this.#limits, this);
   }
 
   expire(): void {
@@ -196,7 +201,6 @@ export class Write<Result> implements SessionWrite, CallUser {
     if (!isForgotten || error.isRetry || this.#isBegunAnew) return this.#reject(error);
     // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
     this.#isBegunAnew = true;
-    this.#window = writer.window;
     this.send(this.#subject, this.#value);
   }
 }

@@ -55,6 +55,19 @@ watchTest(
   },
 );
 
+watchTest("a starting watch does not delay lease renewals", async (client, cluster, time) => {
+  await client.lease({ ttlMs: 900 });
+  cluster.intercept = ({ type }) => type === "QueryRequest" ? "silence" : undefined;
+  const watch = client.watch();
+  // More than the write window holds.
+  const puts = Promise.allSettled(Array.from({ length: 1_100 }, () => client.put("k", "")));
+  await time.pass(300);
+  await until(() => count(cluster, "SubmitRequest") === 2, "the renewal");
+  assertEquals(count(cluster, "PutRequest") + count(cluster, "PutManyRequest"), 0);
+  watch.close();
+  assert((await puts).every(({ status }) => status === "fulfilled"));
+});
+
 Deno.test("deferred writes keep their order and do not wait for later barriers", () => {
   const barriers = new WriteBarriers();
   const sent: number[] = [];

@@ -51,4 +51,11 @@ export default [
     replace: "",
     test: "tests/client/watch_test.ts",
   },
+  {
+    name: "watch-start-delays-renewals",
+    file: "src/client/writes.ts",
+    find: " && !this.isUrgent",
+    replace: "",
+    test: "tests/client/watch_lifecycle_test.ts",
+  },
 ] satisfies SourceMutant[];
