@@ -102,7 +102,7 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
   try {
     return new Deno.Command(program, {
       args: [...args],
-      env: { ...guard.env, DRAFTY_LOCK_TOKEN: token },
+      env: { [guard.marker]: "1", DRAFTY_LOCK_TOKEN: token },
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",

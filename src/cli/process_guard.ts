@@ -26,10 +26,7 @@ visit() { kill -s STOP "$1"; }
 for pass in 1 2 3 4 5 6 7 8; do
   found=
   walk $roots
-  for file in $(grep -lF "$1" /proc/[0-9]*/environ); do
-    file=\${file#/proc/}
-    walk "\${file%/environ}"
-  done
+  walk_marked "$1"
   [ "$found" = "$roots" ] && break
   roots=$found
 done
@@ -37,17 +34,15 @@ kill -s KILL $found
 `;
 
 export class ProcessGuard {
-  /** Add this to the program's environment. The name is unique so that nested locks don't overwrite it. */
-  readonly env: Readonly<Record<string, string>>;
+  /** Set this variable in the program's environment. The name is unique so that nested locks don't overwrite it. */
+  readonly marker: string = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
 
   /** Create the guard before the program, so that the program never runs unguarded. */
   constructor() {
-    const marker = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
-    this.env = { [marker]: "1" };
     this.#process = new Deno.Command(SHELL, {
-      args: ["-c", GUARD_SCRIPT, "lock-guard", marker],
+      args: ["-c", GUARD_SCRIPT, "lock-guard", this.marker],
       stdin: "piped",
       stdout: "null",
       stderr: "null",

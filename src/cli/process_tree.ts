@@ -10,6 +10,8 @@ export const SHELL = "/bin/sh";
  * Defines `walk PID...`, which calls `visit PID` for each live process and its descendants, parents first, and collects
  * them in `$found`. It is a shell script because Deno only allows reading /proc with --allow-all. On Linux it uses only
  * builtins. The `children` files are a kernel option; without them it scans all processes.
+ *
+ * `walk_marked NAME` walks the processes that have that environment variable, including orphans. It needs `grep`.
  */
 export const WALK_SCRIPT = `
 found=
@@ -45,6 +47,12 @@ walk() {
     visit "$pid"
     walk $children
   done
+}
+walk_marked() {
+  for file in $(grep -lF "$1" /proc/[0-9]*/environ); do
+    file=\${file#/proc/}
+    walk "\${file%/environ}"
+  done
 }`;
 
 /** The processes and their present descendants. If the system does not list them, only the processes themselves. */
@@ -53,10 +61,11 @@ export async function processTree(...pids: readonly number[]): Promise<number[]>
 }
 
 /** Those of the processes that still run, and their present descendants. None if the system does not list them. */
-export async function survivorsOf(pids: readonly number[]): Promise<number[]> {
+export async function survivorsOf(pids: readonly number[], marker?: string): Promise<number[]> {
+  const walkMarked = marker === undefined ? "" : `walk_marked ${marker}`;
   try {
     const { stdout } = await new Deno.Command(SHELL, {
-      args: ["-c", `${WALK_SCRIPT}\nvisit() { echo "$1"; }; walk ${pids.join(" ")}`],
+      args: ["-c", `${WALK_SCRIPT}\nvisit() { echo "$1"; }; walk ${pids.join(" ")}; ${walkMarked}`],
       stderr: "null",
     }).output();
     return new TextDecoder().decode(stdout).match(/\d+/g)?.map(Number) ?? [];

@@ -46,15 +46,16 @@ export class RunningProgram {
   }
 
   /**
-   * Waits for the program. If a signal from here has killed it, its processes are asked to end, and are waited for.
+   * Waits for the program. If a signal has killed it, its processes are asked to end, and are waited for.
    *
    * @param waitsFor hears of those processes
    */
   async exitCode(waitsFor: (pids: readonly number[]) => void): Promise<number> {
     const { code, signal } = await this.#child.status;
     await this.#passing;
-    if (signal === null || !this.#passed.has(signal)) return code;
-    this.#heads = await survivorsOf(this.#known);
+    if (signal === null || (this.#terminating.length > 0 && !this.#passed.has(signal))) return code;
+    // A signal to the process group (Ctrl-C) kills the program before we can list its children; the marker finds them.
+    this.#heads = await survivorsOf(this.#passed.has(signal) ? this.#known : [], this.#guard.marker);
     killAll(this.#heads, "SIGTERM"); // the background jobs of a shell ignore SIGINT
     for (let looks = 1; this.#heads.length > 0; looks++) {
       this.#updateGuard();

@@ -96,6 +96,14 @@ Deno.test({
       await wrapper.allExited();
     });
 
+    await t.step("terminates background jobs when Ctrl-C kills the program", async () => {
+      await using wrapper = startWrapper(folder, `(echo ready; exec ${SLEEP}) & wait`);
+      await wrapper.printed("ready");
+      Deno.kill(-wrapper.child.pid, "SIGINT");
+      assertEquals((await wrapper.child.status).code, 130);
+      await wrapper.allExited();
+    });
+
     await t.step("leaves background processes running after a normal exit", async () => {
       await using wrapper = startWrapper(folder, `${SLEEP} & echo $!; echo ready; exit 3`);
       await wrapper.printed("ready");
