@@ -20,6 +20,7 @@ export const TOKEN_FILE_OPTION: Option = {
 
 export const INSECURE_OPTION: Option = {
   name: "insecure",
+  destructive: true,
   summary: "allow sending the token without TLS to a non-loopback host",
 };
 

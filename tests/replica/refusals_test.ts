@@ -67,6 +67,14 @@ const OCCASIONS: readonly (readonly [refusal: string, occasion: string, bringAbo
     fixture.ask("asked", write(0, 0));
     return fixture;
   }],
+  ["badRequest unknown", "the state machine returns an oversized result", () => {
+    const fixture = led();
+    fixture.replica.store.machine.apply = () => new Uint8Array(1 << 20);
+    const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
+    fixture.ask("asked", { type: "SubmitRequest", ...session, command: Uint8Array.of(1, 107, 1, 118) });
+    fixture.acknowledge(2);
+    return fixture;
+  }],
   ["staleSequence unknown", "the client is not known, and says that it has answers", () => {
     const fixture = led();
     fixture.ask("asked", write(5, 4));
