@@ -13,9 +13,9 @@
  */
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/mod.ts";
-export type { LogDetails, LogFields, LogLevel } from "./src/console/mod.ts";
-export type { ClusterAdviser, ClusterNotice } from "./src/explanation/advice.ts";
-export { type JoiningClient, type ServingOptions, startNode } from "./src/gateways/mod.ts";
+export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
+export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";
+export { type JoiningClient, type ServingOptions, startNode } from "./src/server/mod.ts";
 export type {
   CommandPlace,
   EntryPlace,
@@ -23,7 +23,7 @@ export type {
   Principal,
   StateMachine,
   Subscription,
-} from "./src/machine/mod.ts";
+} from "./src/state_machine/mod.ts";
 export type {
   ElsewhereNotice,
   LocalConnection,
@@ -34,5 +34,5 @@ export type {
   RunningNode,
   UnregisteredNotice,
 } from "./src/node/mod.ts";
-export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/platform/deno/mod.ts";
+export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/server/recover.ts";
 export type { Configuration, Member, MemberAddress, Membership } from "./src/raft/mod.ts";

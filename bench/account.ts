@@ -7,7 +7,7 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { LocalCluster } from "../src/cli/local_cluster.ts";
+import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient } from "../src/client/mod.ts";
 import { selfCommandOf } from "./self_command.ts";
 

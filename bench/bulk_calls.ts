@@ -6,7 +6,7 @@
  * @module
  */
 import Table from "cli-table3";
-import { Connection } from "../src/client/connection.ts";
+import { Connection } from "../src/client/transport/connection.ts";
 import { type CallOptions, connect, type DraftyStore } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";

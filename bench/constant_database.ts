@@ -6,17 +6,17 @@
  *
  * @module
  */
-import { AccessPolicy } from "../src/access/mod.ts";
+import { AccessPolicy } from "../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../src/config/mod.ts";
 import { memorySharesOf } from "../src/node/mod.ts";
-import { Callers } from "../src/gateways/callers.ts";
-import { HttpListener } from "../src/gateways/http/mod.ts";
+import { Callers } from "../src/http/authenticator.ts";
+import { HttpListener } from "../src/http/mod.ts";
 import {
   type ConnectStore,
   databaseIdOf,
   KvConnectGateway,
   systemClock,
-} from "../src/gateways/kv_connect/mod.ts";
+} from "../src/http/kv_connect/mod.ts";
 
 const PAIR = {
   // ["bench", 1]

@@ -4,7 +4,7 @@
  * @module
  */
 import { concat } from "@std/bytes";
-import { DeafClients, listOf } from "../tests/chaos/deaf_clients.ts";
+import { DeafClients, listOf } from "../tests/chaos/non_reading_clients.ts";
 import {
   endlessRequest,
   NO_WINDOW_FRAME,

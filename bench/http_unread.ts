@@ -7,7 +7,7 @@
  */
 import { parseArgs } from "@std/cli/parse-args";
 import { withCluster } from "../tests/chaos/cluster.ts";
-import { DeafClients, type DeafRequest, listOf, watchOf } from "../tests/chaos/deaf_clients.ts";
+import { DeafClients, type DeafRequest, listOf, watchOf } from "../tests/chaos/non_reading_clients.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 
 const KEYS = Array.from({ length: 100 }, (_, number) => `k${number}`);

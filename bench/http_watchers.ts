@@ -8,7 +8,7 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { medianOf } from "../src/bench/mod.ts";
+import { medianOf } from "../src/cli/commands/bench/load/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 
 const WATCHES_PER_KV = 100;

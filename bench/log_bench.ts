@@ -7,12 +7,12 @@
  */
 import { crc32 as zlibCrc32 } from "node:zlib";
 import { ByteWriter, offerNativeCrc32 } from "../packraft/mod.ts";
-import { DenoFileSystem } from "../src/platform/deno/deno_file_system.ts";
+import { DenoFileSystem } from "../src/platform/deno/fs/deno_file_system.ts";
 import type { Entry } from "../src/raft/types.ts";
 import { SimDisk } from "../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../src/storage/data_directory.ts";
 import type { FileSystem } from "../src/storage/file_system.ts";
-import { RecordFormat } from "../src/storage/log_format.ts";
+import { RecordFormat } from "../src/storage/wal/log_format.ts";
 
 const ENTRY_DATA_BYTES = 256;
 const ROUNDS = 2000;

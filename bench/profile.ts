@@ -11,9 +11,9 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { LocalCluster } from "../src/cli/local_cluster.ts";
+import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient } from "../src/client/mod.ts";
-import { freePorts } from "../src/platform/deno/free_ports.ts";
+import { freePorts } from "../src/platform/deno/net/free_ports.ts";
 import { selfCommandOf } from "./self_command.ts";
 
 const HOST = "127.0.0.1";

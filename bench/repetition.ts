@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LatencyHistogram } from "../src/bench/mod.ts";
+import { LatencyHistogram } from "../src/cli/commands/bench/load/mod.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 
 /** Does something again and again. The returned function ends that, and says how it went. */

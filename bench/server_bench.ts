@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { ADDRESS_BOOK } from "../src/addresses/mod.ts";
+import { ADDRESS_BOOK } from "../src/config/addresses/mod.ts";
 import { decodeMembership, encodeMembership, type Member } from "../packraft/mod.ts";
 import { NOTHING_RECOVERED, type Proposal, RaftServer } from "../src/raft/mod.ts";
 

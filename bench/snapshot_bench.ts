@@ -7,7 +7,7 @@
  */
 import process from "node:process";
 import { encodeCommand, Store } from "../src/kv/mod.ts";
-import { MAX_CLIENTS } from "../src/machine/mod.ts";
+import { MAX_CLIENTS } from "../src/state_machine/mod.ts";
 
 const VALUE_BYTES = 256;
 const ROUNDS = 5;

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { issue, makeAuthority } from "../src/cli/authority.ts";
-import { CertificateFiles } from "../src/cli/certificate_files.ts";
+import { issue, makeAuthority } from "../src/cli/commands/security/certificate_authority.ts";
+import { CertificateFiles } from "../src/cli/commands/security/certificate_files.ts";
 
 const DAYS = 2;
 

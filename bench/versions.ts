@@ -25,7 +25,7 @@
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
-import { medianOf } from "../src/bench/mod.ts";
+import { medianOf } from "../src/cli/commands/bench/load/mod.ts";
 import type { Cost, Load } from "./versions_worker.ts";
 
 const HERE = fileURLToPath(new URL("..", import.meta.url));

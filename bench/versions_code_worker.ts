@@ -135,7 +135,7 @@ function unwritten(file: { readonly path: string; sizeBytes: number; close(): vo
 async function main(checkout: string): Promise<void> {
   const { Node } = await import(`${checkout}/src/node/node.ts`);
   const { defaultClusterConfig } = await import(`${checkout}/src/config/mod.ts`);
-  const { DenoFileSystem } = await import(`${checkout}/src/platform/deno/deno_file_system.ts`);
+  const { DenoFileSystem } = await import(`${checkout}/src/platform/deno/fs/deno_file_system.ts`);
   const { encodePacket, offerNativeCrc32 } = await import(`${checkout}/packraft/mod.ts`);
   offerNativeCrc32((await import("node:zlib")).crc32);
   const world = new World();

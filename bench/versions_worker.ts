@@ -35,7 +35,7 @@ const VALUE = new Uint8Array(256).fill(120);
 const FEW_IN_FLIGHT = 128;
 
 async function main(checkout: string, tokens: string | undefined): Promise<void> {
-  const { LocalCluster } = await import(`${checkout}/src/cli/local_cluster.ts`);
+  const { LocalCluster } = await import(`${checkout}/src/cli/commands/demo/local_cluster.ts`);
   const { DraftyClient } = await import(`${checkout}/src/client/mod.ts`);
   const { commandOf } = await import(`${checkout}/src/cli/self.ts`);
   const program = ["drafty.ts", "mod.ts"].map((name) => `${checkout}/${name}`).find(isThere);

@@ -7,7 +7,7 @@
  * @module
  */
 import Table from "cli-table3";
-import { medianOf } from "../src/bench/latencies.ts";
+import { medianOf } from "../src/cli/commands/bench/load/latencies.ts";
 import { connect } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 

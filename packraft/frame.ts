@@ -17,12 +17,12 @@
  *
  * @module
  */
-import { ByteReader, wordAt } from "./byte_reader.ts";
-import { ByteWriter } from "./byte_writer.ts";
-import { crc32 } from "./crc32.ts";
+import { ByteReader, wordAt } from "./bytes/byte_reader.ts";
+import { ByteWriter } from "./bytes/byte_writer.ts";
+import { crc32 } from "./bytes/crc32.ts";
 import { PackraftError } from "./errors.ts";
 import { ENVELOPE_HEADERS } from "./headers.ts";
-import { DIRECT_CLIENT_ENVELOPE, DIRECT_MESSAGES, DIRECT_PEER_ENVELOPE } from "./hot_codecs.ts";
+import { DIRECT_CLIENT_ENVELOPE, DIRECT_MESSAGES, DIRECT_PEER_ENVELOPE } from "./messages/fast_codecs.ts";
 import { MAX_FRAME_BYTES } from "./limits.ts";
 import {
   CLIENT_ENVELOPE,
@@ -32,7 +32,7 @@ import {
   type Packet,
   PEER_ENVELOPE,
   PEER_MESSAGES,
-} from "./messages.ts";
+} from "./messages/messages.ts";
 import { type Codec, type Schema, writtenOut } from "./schema.ts";
 
 /** The version of the protocol that this build speaks. */

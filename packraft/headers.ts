@@ -9,9 +9,9 @@
  *
  * @module
  */
-import { ByteArena } from "./byte_arena.ts";
-import { ByteReader } from "./byte_reader.ts";
-import { ByteWriter } from "./byte_writer.ts";
+import { ByteArena } from "./bytes/byte_arena.ts";
+import { ByteReader } from "./bytes/byte_reader.ts";
+import { ByteWriter } from "./bytes/byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
 import { bytes, record } from "./schema.ts";

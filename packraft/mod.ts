@@ -23,31 +23,31 @@
  *
  * @module
  */
-export { allSinglesOf, BatchCursor, BatchWriter, singlesOf } from "./batches.ts";
-export { ByteArena } from "./byte_arena.ts";
-export { afterAllWith, compareBytes, isBetween } from "./byte_order.ts";
-export { ByteReader } from "./byte_reader.ts";
-export { ByteWriter } from "./byte_writer.ts";
+export { allSinglesOf, BatchCursor, BatchWriter, singlesOf } from "./messages/batches.ts";
+export { ByteArena } from "./bytes/byte_arena.ts";
+export { afterAllWith, compareBytes, isBetween } from "./bytes/byte_order.ts";
+export { ByteReader } from "./bytes/byte_reader.ts";
+export { ByteWriter } from "./bytes/byte_writer.ts";
 export {
   genuineCertificate,
   isIssuedBy,
   issuersOf,
   type ParsedCertificate,
   pemsIn,
-} from "./certificate_check.ts";
+} from "./tls/certificate_check.ts";
 export {
   type CertifiedName,
   nameInCertificate,
   nameOfUri,
   uriOfName,
   wordsOfName,
-} from "./certified_name.ts";
-export { type Crc32, crc32, offerNativeCrc32 } from "./crc32.ts";
+} from "./tls/certificate_identity.ts";
+export { type Crc32, crc32, offerNativeCrc32 } from "./bytes/crc32.ts";
 export { DraftyError, type Fault } from "./drafty_error.ts";
 export * from "./errors.ts";
-export { Fifo } from "./fifo.ts";
+export { Fifo } from "./bytes/fifo.ts";
 export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
-export { FEATURE_LEVELS } from "./feature_levels.ts";
+export { FEATURE_LEVELS } from "./messages/feature_levels.ts";
 export {
   encodeLevelMarks,
   encodeMachineName,
@@ -63,11 +63,11 @@ export {
   traceParentIn,
 } from "./headers.ts";
 export * from "./limits.ts";
-export { decodeMembership, encodeMembership } from "./member_list.ts";
-export * from "./messages.ts";
+export { decodeMembership, encodeMembership } from "./messages/member_list.ts";
+export * from "./messages/messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
-export * from "./store_messages.ts";
-export { hideTlsChain } from "./tls_chain.ts";
-export { limitTlsIntake } from "./tls_intake.ts";
-export * from "./versionstamps.ts";
+export * from "./messages/store_messages.ts";
+export { hideTlsChain } from "./tls/tls_chain.ts";
+export { limitTlsIntake } from "./tls/tls_read_limit.ts";
+export * from "./messages/versionstamps.ts";

@@ -8,12 +8,12 @@
  *
  * @module
  */
-import { ByteArena } from "./byte_arena.ts";
+import { ByteArena } from "./bytes/byte_arena.ts";
 import { PackraftError } from "./errors.ts";
-import { Fifo } from "./fifo.ts";
+import { Fifo } from "./bytes/fifo.ts";
 import { checkHeaderStart, decodeFrame, FRAME_HEADER_BYTES, frameBytes } from "./frame.ts";
 import { MAX_FRAME_BYTES } from "./limits.ts";
-import type { Packet } from "./messages.ts";
+import type { Packet } from "./messages/messages.ts";
 import { SkippedFrame } from "./skipped_frame.ts";
 
 /** What a reader accepts, and how it hands it on. */

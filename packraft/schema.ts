@@ -5,8 +5,8 @@
  *
  * ```ts
  * import { bytes, record, type Schema, varint } from "./schema.ts";
- * import { ByteReader } from "./byte_reader.ts";
- * import { ByteWriter } from "./byte_writer.ts";
+ * import { ByteReader } from "./bytes/byte_reader.ts";
+ * import { ByteWriter } from "./bytes/byte_writer.ts";
  *
  * type Pair = { readonly key: Uint8Array; readonly version: number };
  * const PAIR: Schema<Pair> = record({ key: bytes({ max: 1024 }), version: varint });
@@ -19,8 +19,8 @@
  *
  * @module
  */
-import type { ByteReader } from "./byte_reader.ts";
-import type { ByteWriter } from "./byte_writer.ts";
+import type { ByteReader } from "./bytes/byte_reader.ts";
+import type { ByteWriter } from "./bytes/byte_writer.ts";
 import { PackraftError } from "./errors.ts";
 
 /** What a schema allows, as data: the documentation and the tests are held against it. */

@@ -5,11 +5,11 @@
  *
  * @module
  */
-import { ByteReader } from "./byte_reader.ts";
-import { crc32 } from "./crc32.ts";
+import { ByteReader } from "./bytes/byte_reader.ts";
+import { crc32 } from "./bytes/crc32.ts";
 import { checkChecksum, FRAME_HEADER_BYTES, headerChecksumOf } from "./frame.ts";
 import { MAX_LUID_BYTES } from "./limits.ts";
-import { CLIENT_ENVELOPE } from "./messages.ts";
+import { CLIENT_ENVELOPE } from "./messages/messages.ts";
 
 export class SkippedFrame {
   readonly #header: Uint8Array;

@@ -9,7 +9,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { shellQuoted } from "../src/cli/shell_quoting.ts";
+import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
 import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";

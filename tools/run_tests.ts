@@ -24,13 +24,13 @@ const LONG_SIMULATIONS = [
   "kept_seeds_test.ts",
   "link_graphs_test.ts",
   "mutants_test.ts",
-  "role_wishes_test.ts",
+  "role_requests_test.ts",
   "scenario_mutants_test.ts",
   "scenario_seeds_test.ts",
   "shrink_test.ts",
   "sim_command_test.ts",
   "sim_jobs_test.ts",
-  "story_test.ts",
+  "report_test.ts",
 ];
 /** They put bugs back, and together take about as long as the other simulations. */
 const WITH_MUTANTS = [
@@ -38,16 +38,16 @@ const WITH_MUTANTS = [
   "scenario_mutants_test.ts",
   "shrink_test.ts",
   "sim_command_test.ts",
-  "story_test.ts",
+  "report_test.ts",
 ];
 /** Thousands of broken frames, of schedules and of crashes, and waits for certificates and for a process. */
 const LONG_PARTS = [
-  "tests/client/caller_test.ts",
-  "tests/client/tls_test.ts",
+  "tests/client/routing/caller_test.ts",
+  "tests/client/transport/tls_test.ts",
   "tests/packraft/changed_bytes_test.ts",
   "tests/packraft/fuzz_test.ts",
-  "tests/raft/membership_property_test.ts",
-  "tests/raft/restored_cluster_property_test.ts",
+  "tests/raft/membership/membership_property_test.ts",
+  "tests/raft/rejoin/restored_cluster_property_test.ts",
   "tests/replica/kept_memory_test.ts",
   "tests/storage/damage_test.ts",
   "tests/storage/history_test.ts",
@@ -95,9 +95,9 @@ const TIMED = [
   "tests/end_to_end/rolling_restart_test.ts",
 ];
 /** They start nodes, or watch clocks and sockets: most of their time they wait. */
-const WAITING_FOLDERS = ["tests/node", "tests/gateways", "tests/platform"];
+const WAITING_FOLDERS = ["tests/node", "tests/http", "tests/platform"];
 /** No test of these needs a permission. So `test:all` runs them once, without any, and lets none be skipped. */
-const PURE_FOLDERS = ["tests/machine", "tests/packraft", "tests/raft", "tests/storage", "tests/testing"];
+const PURE_FOLDERS = ["tests/state_machine", "tests/packraft", "tests/raft", "tests/storage"];
 /** They wait too, and each file gets a process: the program changes the one that it runs in. */
 const PROGRAM_FOLDERS = ["tests/cli", "tests/fixtures", "tests/packaging"];
 
@@ -138,7 +138,7 @@ const STAGES: readonly Stage[] = [
       name: "the simulator",
       // Few engines: each has to compile the simulator anew.
       jobs: [
-        groupJob("tests/sim, with bugs put back", WITH_MUTANTS.map((name) => `tests/sim/${name}`)),
+        groupJob("tests/sim, with bugs put back", simTests(WITH_MUTANTS)),
         groupJob("tests/sim", testsIn("tests/sim", [...WITH_MUTANTS, "seeds_test.ts"])),
         groupJob("tests/sim, the campaign", ["tests/sim/seeds_test.ts"], SEEDS),
       ],
@@ -225,7 +225,7 @@ function asGroup(paths: readonly string[]): string[] {
 
 /** Bare `deno test` has to pass too: a test that lacks a permission is skipped. Long simulations are not run again. */
 function withoutPermissions(): Job[] {
-  const long = [...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"].map((name) => `tests/sim/${name}`);
+  const long = simTests([...LONG_SIMULATIONS, "scenarios_test.ts", "seeds_test.ts"]);
   const elsewhere = [...long, ...PURE_FOLDERS.flatMap((folder) => testsIn(folder))];
   const parts = {
     "tests": asGroup(testsIn("tests").filter((path) => !elsewhere.includes(path))),
@@ -303,4 +303,8 @@ function testsIn(folder: string, without: readonly string[] = []): string[] {
       ? [`${folder}/${name}`]
       : []
   ).sort();
+}
+
+function simTests(names: readonly string[]): string[] {
+  return testsIn("tests/sim").filter((path) => names.some((name) => path.endsWith(`/${name}`)));
 }

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { killAll, processTree } from "../src/cli/process_tree.ts";
+import { killAll, processTree } from "../src/cli/commands/lock/process_tree.ts";
 
 /** One call of `deno`, and what to call it. */
 export interface Job {

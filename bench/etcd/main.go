@@ -161,7 +161,7 @@ func request(client *clientv3.Client, work, key, value string) error {
 	return err
 }
 
-// Lets so many requests a second begin, as src/bench/pace.ts does.
+// Lets so many requests a second begin, as src/cli/commands/bench/load/rate_limiter.ts does.
 type pace struct {
 	perSecond float64
 	mutex     sync.Mutex

@@ -4,8 +4,8 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { LatencyHistogram } from "../../src/bench/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { ANSWER_BYTES, HOST, readAll, REQUEST_BYTES, writeAll } from "./bytes.ts";
 
 const NODE = fileURLToPath(new URL("node.ts", import.meta.url));

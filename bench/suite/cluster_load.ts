@@ -13,7 +13,7 @@ import {
   preload,
   runLoad,
   type Work,
-} from "../../src/bench/mod.ts";
+} from "../../src/cli/commands/bench/load/mod.ts";
 import { TestCluster, type TestClusterOptions } from "../../tests/chaos/cluster.ts";
 
 export const USUAL_KEYS = 100_000;

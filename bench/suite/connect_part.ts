@@ -5,7 +5,14 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { benchValue, fillKv, KV_WORKS, type KvFigures, type KvWork, runKvLoad } from "../../src/bench/mod.ts";
+import {
+  benchValue,
+  fillKv,
+  KV_WORKS,
+  type KvFigures,
+  type KvWork,
+  runKvLoad,
+} from "../../src/cli/commands/bench/load/mod.ts";
 import { USUAL_VALUE_BYTES, withCluster } from "./cluster_load.ts";
 import { type Context, type Figure, type Goal, loadName } from "./figures.ts";
 

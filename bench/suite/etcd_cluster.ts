@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
 import { buildGo, goFlags, goProblem, outputOf, run, Workshop } from "./programs.ts";
 

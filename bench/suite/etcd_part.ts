@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { connectionsFor } from "../../src/bench/mod.ts";
+import { connectionsFor } from "../../src/cli/commands/bench/load/mod.ts";
 import {
   limitsOf,
   loadCluster,

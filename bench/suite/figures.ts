@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { limitMsOf, type LoadFigures, type MachineLimits } from "../../src/bench/mod.ts";
+import { limitMsOf, type LoadFigures, type MachineLimits } from "../../src/cli/commands/bench/load/mod.ts";
 
 export type Unit = "/s" | "ms" | "µs" | "MB" | "×" | "count";
 

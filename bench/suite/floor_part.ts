@@ -12,7 +12,7 @@ import {
   LoadClients,
   medianOf,
   runLoad,
-} from "../../src/bench/mod.ts";
+} from "../../src/cli/commands/bench/load/mod.ts";
 import type { TestCluster } from "../../tests/chaos/cluster.ts";
 import { FloorCluster } from "../floor/cluster.ts";
 import { processorNsOf } from "../processor_time.ts";

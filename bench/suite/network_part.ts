@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { medianOf } from "../../src/bench/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import type { TestCluster } from "../../tests/chaos/cluster.ts";
 import { limitsOf, loadCluster, preloadCluster, withCluster } from "./cluster_load.ts";
 import type { Context, Figure } from "./figures.ts";

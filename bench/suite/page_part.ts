@@ -7,7 +7,13 @@
  *
  * @module
  */
-import { benchValue, connectionsFor, LoadClients, medianOf, runLoad } from "../../src/bench/mod.ts";
+import {
+  benchValue,
+  connectionsFor,
+  LoadClients,
+  medianOf,
+  runLoad,
+} from "../../src/cli/commands/bench/load/mod.ts";
 import type { TestCluster } from "../../tests/chaos/cluster.ts";
 import { sleep } from "../../tests/chaos/waiting.ts";
 import { processorNsOf } from "../processor_time.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { benchValue, runKvLoad } from "../../src/bench/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { benchValue, runKvLoad } from "../../src/cli/commands/bench/load/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
 import { loadCluster, USUAL_VALUE_BYTES, withCluster } from "./cluster_load.ts";
 import { buildEtcdLoad, EtcdCluster, etcdProblem } from "./etcd_cluster.ts";

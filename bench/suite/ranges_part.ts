@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { benchKey, LatencyHistogram } from "../../src/bench/mod.ts";
+import { benchKey, LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
 import { connect, type DraftyStore } from "../../src/client/mod.ts";
 import type { TestCluster } from "../../tests/chaos/cluster.ts";
 import { takeSnapshot } from "../recovery_cluster.ts";

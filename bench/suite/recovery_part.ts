@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { medianOf } from "../../src/bench/mod.ts";
+import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
 import { measureRecovery } from "../recovery.ts";
 import type { Context, Figure, Goal } from "./figures.ts";
 

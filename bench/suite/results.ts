@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { medianOf } from "../../src/bench/mod.ts";
+import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
 import { type Figure, type Goal, isMet, type Part, type Unit } from "./figures.ts";
 
 /** A figure over all rounds. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { benchValue, connectionsFor, LoadClients, runLoad } from "../../src/bench/mod.ts";
+import { benchValue, connectionsFor, LoadClients, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
 import type { ServerAddress } from "../../src/client/mod.ts";
 
 export interface SteadyPuts {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { processorNsOf } from "../processor_time.ts";
 import { selfCommandOf } from "../self_command.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { sizeOf } from "../../src/cli/render.ts";
+import { sizeOf } from "../../src/cli/formats/render.ts";
 import { limitsOf, loadCluster, withCluster } from "./cluster_load.ts";
 import { type Context, type Figure, figuresOfLoad } from "./figures.ts";
 

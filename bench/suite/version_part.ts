@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { medianOf } from "../../src/bench/mod.ts";
+import { medianOf } from "../../src/cli/commands/bench/load/mod.ts";
 import { build } from "../../tools/build.ts";
 import type { Context, Figure } from "./figures.ts";
 

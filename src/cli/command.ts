@@ -5,7 +5,7 @@
  * @module
  */
 import type { Arguments, Option } from "./arguments.ts";
-import type { CliIo } from "./io.ts";
+import type { CliIo } from "./terminal/io.ts";
 
 /** Runs a command. Resolves to the exit code, or rejects with an error that has one. */
 export type Run = (given: Arguments, io: CliIo) => Promise<number>;

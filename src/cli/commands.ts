@@ -5,12 +5,12 @@
  * @module
  */
 import type { Option } from "./arguments.ts";
-import { ACCESS_COMMANDS } from "./access_commands.ts";
-import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
+import { ACCESS_COMMANDS } from "./commands/security/access_commands.ts";
+import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_commands.ts";
 import { type Command, CONFIG_OPTION } from "./command.ts";
-import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
-import { SIM_COMMAND } from "./sim_description.ts";
-import { StopSignals } from "./stop_signals.ts";
+import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
+import { SIM_COMMAND } from "./commands/sim/sim_description.ts";
+import { StopSignals } from "./commands/serve/stop_signals.ts";
 
 const YES_OPTION: Option = { name: "yes", destructive: true, summary: "do not ask: for scripts" };
 
@@ -98,7 +98,7 @@ started with --new-cluster. A node whose disk was damaged, copied or put back as
   load: async () => {
     // Before the slow imports below; `stop_signals.ts` says why.
     const signals = new StopSignals();
-    const { runNode } = await import("./node_command.ts");
+    const { runNode } = await import("./commands/serve/node_command.ts");
     return (given) => runNode(given, signals);
   },
 };
@@ -141,7 +141,7 @@ sense, 3 configuration, 6 no room on the disk, 7 token rejected or wrong cluster
       "drafty client < commands.txt",
       "drafty help client put",
     ],
-    load: async () => (await import("./client_command.ts")).runClient,
+    load: async () => (await import("./commands/client/client_command.ts")).runClient,
   },
   {
     name: "db",
@@ -156,7 +156,7 @@ somebody sits at the terminal.
 Exit codes: 0 done, 1 there is no such database, or the answer was no, 2 usage, 3 configuration, 8 no leader or no
 answer in time.`,
     examples: ["drafty db list", "drafty db drop sessions"],
-    load: async () => (await import("./db_command.ts")).runDb,
+    load: async () => (await import("./commands/client/db_command.ts")).runDb,
   },
   {
     name: "explain",
@@ -175,7 +175,7 @@ answer in time.`,
 
 Exit codes: 0 explained, 2 usage, 3 configuration, 7 token rejected or wrong cluster, 8 no node answers.`,
     examples: ["drafty explain", "drafty explain --node 3", "drafty explain --server 127.0.0.1:9001 --json"],
-    load: async () => (await import("./explain_command.ts")).runExplain,
+    load: async () => (await import("./commands/cluster/explain_command.ts")).runExplain,
   },
   ...ACCESS_COMMANDS,
   {
@@ -212,7 +212,7 @@ Exit codes: 0 done, 1 its console is closed, 2 usage, 3 configuration, 8 the nod
       "drafty console --node 1 log 1 20",
     ],
     hearsSignals: true,
-    load: async () => (await import("./console_command.ts")).runConsole,
+    load: async () => (await import("./repl/console_command.ts")).runConsole,
   },
   {
     name: "log",
@@ -229,7 +229,7 @@ that is down. Each line of a record begins with its place in the file.
 
 Exit codes: 0 shown, 2 usage, 4 not a data directory, 5 something is damaged (all that can be read is shown).`,
     examples: ["drafty log data/1", "drafty log data/1 --from 100 --to 120", "drafty log data/1 --json"],
-    load: async () => (await import("./log_command.ts")).runLog,
+    load: async () => (await import("./commands/data_dir/log_command.ts")).runLog,
   },
   {
     name: "check",
@@ -243,7 +243,7 @@ that is down.
 Exit codes: 0 every byte is what was written, 2 usage, 4 not a data directory, open to other users, or with files of
 others, 5 damaged, or a segment is missing.`,
     examples: ["drafty check data/1", "drafty check data/1 --json"],
-    load: async () => (await import("./check_command.ts")).runCheck,
+    load: async () => (await import("./commands/data_dir/check_command.ts")).runCheck,
   },
   {
     name: "adopt",
@@ -259,7 +259,7 @@ one of its machines. Shows what the directory has, and asks first. The node must
 Exit codes: 0 adopted, or there was no need, 1 the answer was no, 2 usage, 4 not a data directory, or in use,
 5 something is missing in it, 10 it needs a later version of drafty.`,
     examples: ["drafty adopt data/1", "drafty adopt data/1 --yes"],
-    load: async () => (await import("./adopt_command.ts")).runAdopt,
+    load: async () => (await import("./commands/data_dir/adopt_command.ts")).runAdopt,
   },
   {
     name: "recover",
@@ -277,7 +277,7 @@ While a majority of the nodes can be started, start them instead: then nothing i
 Exit codes: 0 recovered, 1 the answer was no, 2 usage, 4 not a data directory, in use, or without any entry,
 7 it is of another state machine, 10 it needs a later version of drafty.`,
     examples: ["drafty recover data/1", "drafty recover data/1 --yes"],
-    load: async () => (await import("./recover_command.ts")).runRecover,
+    load: async () => (await import("./commands/data_dir/recover_command.ts")).runRecover,
   },
   {
     name: "demo",
@@ -291,7 +291,7 @@ Exit codes: 0 recovered, 1 the answer was no, 2 usage, 4 not a data directory, i
       "Takes some seconds. Exit code 0 if all went as told, 1 if not.",
     examples: ["drafty demo", "drafty demo --classroom"],
     hearsSignals: true,
-    load: async () => (await import("./demo.ts")).runDemo,
+    load: async () => (await import("./commands/demo/demo.ts")).runDemo,
   },
   SIM_COMMAND,
   {
@@ -338,7 +338,7 @@ Exit codes: 0 measured, 2 usage, 8 the cluster is not there, or answers nothing.
       "drafty bench --connect --inflight 1,64",
     ],
     hearsSignals: true,
-    load: async () => (await import("./bench_command.ts")).runBench,
+    load: async () => (await import("./commands/bench/bench_command.ts")).runBench,
   },
   {
     name: "completion",

@@ -5,11 +5,11 @@
  * @module
  */
 import { type Arguments, HELP_OPTION, type Option } from "./arguments.ts";
-import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./client_commands.ts";
+import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_commands.ts";
 import type { Command, CommandText } from "./command.ts";
 import { bashScript, type CompletionContext, fishScript, zshScript } from "./completion_scripts.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
-import type { CliIo } from "./io.ts";
+import type { CliIo } from "./terminal/io.ts";
 
 const SCRIPTS: Readonly<Record<string, (contexts: readonly CompletionContext[]) => string>> = {
   bash: bashScript,

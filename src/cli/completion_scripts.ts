@@ -5,7 +5,7 @@
  * @module
  */
 import type { Option } from "./arguments.ts";
-import { shellQuoted } from "./shell_quoting.ts";
+import { shellQuoted } from "./formats/shell_quoting.ts";
 
 /** The words that can follow certain commands. */
 export interface CompletionContext {

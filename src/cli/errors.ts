@@ -7,14 +7,14 @@ import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import type { ClientError, ClientErrorCode } from "../client/errors.ts";
 import type { ConfigErrorCode } from "../config/errors.ts";
 import { withoutTokens } from "../config/secrets.ts";
-import type { MachineErrorCode } from "../machine/mod.ts";
+import type { MachineErrorCode } from "../state_machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
 import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../platform/deno/mod.ts";
 import type { ReplicaErrorCode } from "../replica/mod.ts";
 import type { StorageErrorCode } from "../storage/errors.ts";
 import { hintOf } from "./hints.ts";
-import { jsonLine } from "./json.ts";
-import { printable } from "./render.ts";
+import { jsonLine } from "./formats/json.ts";
+import { printable } from "./formats/render.ts";
 
 /** The exit codes of all commands. `docs/operations.md` has the same table, and a test compares them. */
 export const EXIT_CODES = {

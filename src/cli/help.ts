@@ -5,10 +5,10 @@
  */
 import { VERSION } from "../version.ts";
 import { HELP_OPTION, type Option } from "./arguments.ts";
-import { CLIENT_COMMANDS } from "./client_commands.ts";
-import type { ClientCommand } from "./client_context.ts";
+import { CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
+import type { ClientCommand } from "./commands/client/client_context.ts";
 import type { Command, CommandText } from "./command.ts";
-import { foldLine, foldList, foldText } from "./folding.ts";
+import { foldLine, foldList, foldText } from "./terminal/word_wrap.ts";
 
 /** The width if there is no terminal. Longer lines are hard to read on any terminal. */
 const USUAL_COLUMNS = 80;

@@ -7,8 +7,8 @@
 import type { DraftyError } from "../../packraft/drafty_error.ts";
 import type { NotNowError, RefusedError, RequestError, UnauthenticatedError } from "../client/errors.ts";
 import type { ConfigError } from "../config/errors.ts";
-import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../explanation/advice.ts";
-import { forCount, nodeList } from "../explanation/phrases.ts";
+import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../diagnostics/explain/advice.ts";
+import { forCount, nodeList } from "../diagnostics/explain/phrases.ts";
 import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";

@@ -4,17 +4,17 @@
  *
  * @module
  */
-import { listOf } from "../explanation/phrases.ts";
+import { listOf } from "../diagnostics/explain/phrases.ts";
 import { requireDenoVersion } from "../platform/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
 import { isGiven, parseArguments } from "./arguments.ts";
-import { CLIENT_COMMANDS } from "./client_commands.ts";
+import { CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
 import { type Command, commandNamed, optionsOf } from "./command.ts";
 import { COMMANDS, NODE_COMMAND } from "./commands.ts";
 import { endOfError, EXIT_CODES, nearest, sentenceOf, UsageError } from "./errors.ts";
 import { helpColumns, helpOf, helpOfRequest, overview } from "./help.ts";
-import { type CliIo, ClosedPipe } from "./io.ts";
-import { endOnSignals } from "./stop_signals.ts";
+import { type CliIo, ClosedPipe } from "./terminal/io.ts";
+import { endOnSignals } from "./commands/serve/stop_signals.ts";
 import { isNodeNumber } from "./values.ts";
 
 /** Runs drafty with these arguments. Resolves to the exit code; never rejects. */
@@ -92,7 +92,7 @@ async function helpText(topics: readonly string[], columns: number): Promise<str
   if (request === undefined) return helpOf(command, columns);
   if (command.commands === undefined) refuseMore(`help ${topic}`, topics.slice(1));
   refuseMore(`help ${topic} ${request}`, more);
-  const { clientCommandNamed } = await import("./client_request.ts");
+  const { clientCommandNamed } = await import("./commands/client/client_request.ts");
   return helpOfRequest(await clientCommandNamed(request), columns);
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shellWord } from "./shell_quoting.ts";
+import { shellWord } from "./formats/shell_quoting.ts";
 
 /** The permissions that a node of the demo and the console of a node need, and no others. */
 const PERMISSIONS = [

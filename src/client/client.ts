@@ -21,11 +21,11 @@ import {
   type StatusResponse,
 } from "../../packraft/mod.ts";
 import { onAbort } from "./abort_listeners.ts";
-import { expected } from "./answers.ts";
-import { unlessAborted } from "./call_limits.ts";
-import { Caller } from "./caller.ts";
+import { expected } from "./routing/response_types.ts";
+import { unlessAborted } from "./routing/call_limits.ts";
+import { Caller } from "./routing/caller.ts";
 import { OutcomeUnknownError } from "./errors.ts";
-import { eventPlatformOf } from "./event_platform.ts";
+import { eventPlatformOf } from "./transport/event_platform.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { interruptible } from "./interruptible.ts";
 import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
@@ -37,10 +37,10 @@ import {
   type DraftyClientOptions,
   type MachineCallOptions,
 } from "./options.ts";
-import { type Page, PageQueue } from "./page_queue.ts";
+import { type Page, PageQueue } from "./transport/page_queue.ts";
 import type { Answers, Happened, StalePairs, StaleRead } from "./read_results.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
-import { DELETE, PUT, submitTo, Write, Writer } from "./writes.ts";
+import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;

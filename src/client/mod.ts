@@ -7,7 +7,7 @@
 export { DraftyError, type Fault } from "../../packraft/mod.ts";
 export { DraftyClient } from "./client.ts";
 export type { Answers, Happened, ReadAge, StalePairs, StaleRead } from "./read_results.ts";
-export { tlsPlatform } from "./tls.ts";
+export { tlsPlatform } from "./transport/tls.ts";
 export type { CallOptions, DraftyClientOptions, MachineCallOptions } from "./options.ts";
 export type { ClusterMember, ClusterMembers } from "./members.ts";
 export {
@@ -48,8 +48,8 @@ export {
   type ServerAddress,
   type ServerCheck,
   type TlsOptions,
-} from "./platform.ts";
-export { denoPlatform, nodePlatform, runtimePlatform } from "./runtimes.ts";
+} from "./transport/platform.ts";
+export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export type {
   AgeFields,
   Atomic,

@@ -11,11 +11,11 @@ import {
   MAX_PORT,
   MAX_TOKEN_BYTES,
 } from "../../packraft/mod.ts";
-import { restrictToLoopback } from "./cleartext.ts";
+import { restrictToLoopback } from "./transport/cleartext.ts";
 import { RequestError } from "./errors.ts";
-import type { ClientPlatform, ServerAddress, TlsOptions } from "./platform.ts";
-import { runtimePlatform } from "./runtimes.ts";
-import { checkedTls, tlsPlatform } from "./tls.ts";
+import type { ClientPlatform, ServerAddress, TlsOptions } from "./transport/platform.ts";
+import { runtimePlatform } from "./transport/runtimes.ts";
+import { checkedTls, tlsPlatform } from "./transport/tls.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
 
 const DEFAULT_TIMEOUT_MS = 5_000;

@@ -49,7 +49,7 @@ const MIB = 1024 * 1024;
 const MILLISECONDS = "a whole number of milliseconds";
 const BYTES = "a whole number of bytes";
 const MAX_CONNECTIONS = 100_000;
-/** The results of sessions, and shares that each hold four of the longest frames (`src/node/memory_shares.ts`). */
+/** The results of sessions, and shares that each hold four of the longest frames (`src/node/net/memory_pools.ts`). */
 export const LEAST_MEMORY_BYTES = 176 * MIB;
 const MEMORY_BYTES = { min: LEAST_MEMORY_BYTES, max: 1024 * 1024 * MIB, what: BYTES };
 

@@ -9,8 +9,8 @@ import { ConfigError } from "./errors.ts";
 import type { Table } from "./fields.ts";
 import { limitsOf } from "./limits.ts";
 import { type Preset, PRESET_NAMES, PRESETS } from "./presets.ts";
-import { isAnyAddress } from "../addresses/any_address.ts";
-import { plainHostOf } from "../addresses/host_spelling.ts";
+import { isAnyAddress } from "./addresses/wildcard_address.ts";
+import { plainHostOf } from "./addresses/host_normalization.ts";
 import { tomlRoot } from "./toml_root.ts";
 
 /** The greatest number of nodes. With each further node, a write has to wait for more of them. */

@@ -19,13 +19,13 @@ import {
   VALUE,
   versionstampOf,
 } from "../../packraft/mod.ts";
-import { digestOf } from "../machine/mod.ts";
-import { isBetween } from "../../packraft/byte_order.ts";
+import { digestOf } from "../state_machine/mod.ts";
+import { isBetween } from "../../packraft/bytes/byte_order.ts";
 import { KeyMap } from "./key_map.ts";
-import { endAfter, type Leases, type Moment } from "./leases.ts";
+import { endAfter, type Leases, type Moment } from "./expiry/leases.ts";
 import { calculated, type EncodedValue, type Refusal } from "./numbers.ts";
-import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./pair_ends.ts";
-import { type PairStore, type Part, partsOfPair } from "./pair_store.ts";
+import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { type PairStore, type Part, partsOfPair } from "./engine/entry_store.ts";
 import type { KeyValueState } from "./state.ts";
 
 type Encoding = Mutation["encoding"];

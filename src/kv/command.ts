@@ -20,8 +20,8 @@ import {
   PackraftError,
   VALUE,
 } from "../../packraft/mod.ts";
-import { LoggedCommand, type Principal, type SessionFields, writeSession } from "../machine/mod.ts";
-import { keyLengthAt, startOfKey } from "./pair_records.ts";
+import { LoggedCommand, type Principal, type SessionFields, writeSession } from "../state_machine/mod.ts";
+import { keyLengthAt, startOfKey } from "./engine/entry_records.ts";
 
 /** Stands where a put has the length of its key. */
 export const NO_PUT = 0;

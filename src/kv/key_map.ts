@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { compareBytes } from "../../packraft/byte_order.ts";
-import { keyHash } from "./key_index.ts";
+import { compareBytes } from "../../packraft/bytes/byte_order.ts";
+import { keyHash } from "./engine/key_index.ts";
 
 export class KeyMap<Value> {
   readonly #hashSeed: number;

@@ -1,5 +1,5 @@
 /**
- * The key-value store as a state machine. `packraft/store_messages.ts` has its commands and questions, except for the
+ * The key-value store as a state machine. `packraft/messages/store_messages.ts` has its commands and questions, except for the
  * two shortest, which are the most frequent:
  *
  * ```
@@ -37,21 +37,21 @@ import {
   type Principal,
   type StateMachine,
   type Subscription,
-} from "../machine/mod.ts";
+} from "../state_machine/mod.ts";
 import { AtomicPlan, failedChecks } from "./atomic.ts";
-import { CHANGE_LOG_BYTES } from "./change_log.ts";
+import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
 import { levelOfCommand } from "./command_levels.ts";
-import { endAfter, Lease, type Moment } from "./leases.ts";
-import { OldData } from "./old_data.ts";
-import { ELAPSED, LEASE, WALL_CLOCK } from "./pair_ends.ts";
-import { type PairStore, partsOfPair } from "./pair_store.ts";
-import { withPauses } from "./present_pairs.ts";
+import { endAfter, Lease, type Moment } from "./expiry/leases.ts";
+import { OldData } from "./engine/retained_data.ts";
+import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { type PairStore, partsOfPair } from "./engine/entry_store.ts";
+import { withPauses } from "./engine/live_entries.ts";
 import { answersToRead, answersToSpaces } from "./reads.ts";
 import { DONE, NOT_UNDERSTOOD, refused, resultOf } from "./results.ts";
-import { loadPages, pagesOf } from "./state_pages.ts";
+import { loadPages, pagesOf } from "./engine/state_pages.ts";
 import { KeyValueState } from "./state.ts";
-import { Watches } from "./watches.ts";
+import { Watches } from "./watch/watches.ts";
 
 /** The answer to a delete of a key that does not exist. A put answers nothing. */
 export const NOT_FOUND = Uint8Array.of(0);

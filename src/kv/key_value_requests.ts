@@ -13,11 +13,11 @@ import {
   PAUSE,
   type Read,
   type Seen,
-} from "../machine/mod.ts";
+} from "../state_machine/mod.ts";
 import { writeDelete, writePut } from "./command.ts";
 import { weightOfCommand } from "./command_weights.ts";
 import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
-import { partsOfPair } from "./pair_store.ts";
+import { partsOfPair } from "./engine/entry_store.ts";
 
 const NO_VALUE = new Uint8Array();
 

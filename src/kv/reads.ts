@@ -15,12 +15,12 @@ import {
   SPACE_REPORT,
   STORED_PAIR,
 } from "../../packraft/mod.ts";
-import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../machine/mod.ts";
-import type { Moment } from "./leases.ts";
-import { ELAPSED, WALL_CLOCK } from "./pair_ends.ts";
-import { keyLengthAt, startOfKey } from "./pair_records.ts";
-import type { PairStore, Part, SeenPair } from "./pair_store.ts";
-import { quickCount, slowCount, withPauses } from "./present_pairs.ts";
+import { MAX_SHORT_ANSWER_BYTES, PAUSE } from "../state_machine/mod.ts";
+import type { Moment } from "./expiry/leases.ts";
+import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { keyLengthAt, startOfKey } from "./engine/entry_records.ts";
+import type { PairStore, Part, SeenPair } from "./engine/entry_store.ts";
+import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
 import type { KeyValueState } from "./state.ts";
 
 /** About how many bytes of pairs one answer has. */
@@ -209,7 +209,7 @@ class RangeAnswers {
     this.#now = now;
   }
 
-  /** Yields what makes the next answer, not the answer: the caller's loop would keep that (`answer_pages.ts`). */
+  /** Yields what makes the next answer, not the answer: the caller's loop would keep that (`response_pages.ts`). */
   *of(walk: Iterable<SeenPair>): Generator<() => Uint8Array> {
     const { limit, select } = this.#range;
     const finishPart = () => this.#finish(false, false);

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import type { EntryPlace, LoggedTime } from "../machine/mod.ts";
-import { mixed, scrambled } from "../machine/digests.ts";
-import { type ExpiryCutoff, Leases, type Moment } from "./leases.ts";
-import type { OldData } from "./old_data.ts";
-import type { PairEnd, PairEnds } from "./pair_ends.ts";
-import type { PairStore } from "./pair_store.ts";
-import { type Space, Spaces } from "./spaces.ts";
-import type { Watches } from "./watches.ts";
+import type { EntryPlace, LoggedTime } from "../state_machine/mod.ts";
+import { mixed, scrambled } from "../state_machine/digests.ts";
+import { type ExpiryCutoff, Leases, type Moment } from "./expiry/leases.ts";
+import type { OldData } from "./engine/retained_data.ts";
+import type { PairEnd, PairEnds } from "./expiry/key_expiry.ts";
+import type { PairStore } from "./engine/entry_store.ts";
+import { type Space, Spaces } from "./engine/databases.ts";
+import type { Watches } from "./watch/watches.ts";
 
 /** How many pairs and leases are removed at once after their end. This takes some milliseconds. */
 export const REMOVED_AT_ONCE = 500;

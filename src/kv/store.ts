@@ -4,7 +4,7 @@
  * @module
  */
 import { FEATURE_LEVELS, type Pair } from "../../packraft/mod.ts";
-import { ReplicatedState, Sessions } from "../machine/mod.ts";
+import { ReplicatedState, Sessions } from "../state_machine/mod.ts";
 import { KeyValueMachine } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
 

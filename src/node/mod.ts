@@ -3,9 +3,9 @@
  *
  * @module
  */
-export { isAnyAddress } from "../addresses/mod.ts";
-export { type MemoryShares, memorySharesOf } from "./memory_shares.ts";
-export { hasPast, requireOwnMembers, uidOfDirectory } from "./node_beginning.ts";
+export { isAnyAddress } from "../config/addresses/mod.ts";
+export { type MemoryShares, memorySharesOf } from "./net/memory_pools.ts";
+export { hasPast, requireOwnMembers, uidOfDirectory } from "./lifecycle/bootstrap.ts";
 export { InternalError, type NodeErrorCode, RemovedError, UnknownNodeError } from "./errors.ts";
 export type { TlsConfig } from "../config/mod.ts";
 export type {
@@ -18,9 +18,9 @@ export type {
   RunningNode,
   UnregisteredNotice,
 } from "./node_options.ts";
-export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../console/mod.ts";
-export { TroubleLog } from "./trouble_log.ts";
-export type { LocalConnection } from "./local_port.ts";
-export { harmlessLog } from "./harmless_log.ts";
-export { requireOptions } from "./option_checks.ts";
+export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../observability/console/mod.ts";
+export { TroubleLog } from "./throttled_log.ts";
+export type { LocalConnection } from "./clients/local_port.ts";
+export { harmlessLog } from "./safe_log.ts";
+export { requireOptions } from "./lifecycle/option_validation.ts";
 export { directoryErrorOf } from "../storage/data_directory.ts";

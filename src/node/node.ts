@@ -12,12 +12,13 @@ import {
   joinedHeaders,
   KEY_VALUE_NAME,
 } from "../../packraft/mod.ts";
-import { AccessPolicy } from "../access/mod.ts";
-import { detailsOfEvent, type Log, Narrator, Sightings } from "../console/mod.ts";
-import type { ReplicatedState } from "../machine/mod.ts";
-import type { NodeInside } from "../metrics/mod.ts";
+import { AccessPolicy } from "../auth/mod.ts";
+import { detailsOfEvent, type Log, Narrator, Sightings } from "../observability/console/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
+import type { NodeInside } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
-import { Replica, type ReplicaEvent, sentenceOfEvent } from "../replica/mod.ts";
+import { Replica, type ReplicaEvent } from "../replica/mod.ts";
+import { sentenceOfEvent } from "../observability/log/message_format.ts";
 import {
   type Cluster,
   isSameCluster,
@@ -25,16 +26,16 @@ import {
   STRANGER_NOTICE,
   strangerMemoryMs,
   Strangers,
-} from "../replica/strangers.ts";
+} from "../replica/foreign_nodes.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
-import { type ClientAsker, ClientListener } from "./client_listener.ts";
-import { ConsoleDoor } from "./console_door.ts";
-import { TroubleLog } from "./trouble_log.ts";
-import { LevelNames } from "./level_names.ts";
+import { type ClientAsker, ClientListener } from "./clients/client_listener.ts";
+import { ConsoleDoor } from "./clients/console_gateway.ts";
+import { TroubleLog } from "./throttled_log.ts";
+import { LevelNames } from "./peers/level_names.ts";
 import { LuidSource } from "./luids.ts";
-import { memorySharesOf } from "./memory_shares.ts";
-import { openDirectory, requireOwnMembers, storeOf } from "./node_beginning.ts";
-import { insideOf } from "./node_inside.ts";
+import { memorySharesOf } from "./net/memory_pools.ts";
+import { openDirectory, requireOwnMembers, storeOf } from "./lifecycle/bootstrap.ts";
+import { insideOf } from "./introspection.ts";
 import {
   amongOthersThanPinned,
   hopeless,
@@ -42,22 +43,27 @@ import {
   pinnedToAnother,
   runsElsewhere,
   withAnotherMachine,
-} from "./node_end.ts";
-import { NodeEnding } from "./node_ending.ts";
+} from "./lifecycle/fatal_errors.ts";
+import { NodeEnding } from "./lifecycle/shutdown.ts";
 import type { BareNodeOptions } from "./node_options.ts";
-import type { MakeReplica, NodeParts } from "./node_parts.ts";
-import { elsewhereNotice, type NodeAddresses, notAMember, sentenceOfNotice } from "./node_addresses.ts";
-import { OwnAddress } from "./own_address.ts";
-import { PeerLinks, sentenceOfLoss } from "./peer_links.ts";
-import { PeerListener } from "./peer_listener.ts";
+import type { MakeReplica, NodeParts } from "./dependencies.ts";
+import {
+  elsewhereNotice,
+  type NodeAddresses,
+  notAMember,
+  sentenceOfNotice,
+} from "./lifecycle/node_addresses.ts";
+import { OwnAddress } from "./peers/advertised_address.ts";
+import { PeerLinks, sentenceOfLoss } from "./peers/peer_links.ts";
+import { PeerListener } from "./peers/peer_listener.ts";
 import type { Platform, Ports } from "./platform.ts";
-import { peerProblemOf } from "./proofs.ts";
-import { OTHER_DIGEST, pinSentence, recoverySentences } from "./recovery_sentences.ts";
+import { peerProblemOf } from "./net/certificate_policy.ts";
+import { OTHER_DIGEST, pinSentence, recoverySentences } from "./lifecycle/recovery_messages.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
-import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./replica_options.ts";
-import { TurnClock } from "./turn_clock.ts";
-import { TurnLoop } from "./turn_loop.ts";
-import { TurnWatch } from "./turn_watch.ts";
+import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./lifecycle/replica_options.ts";
+import { TurnClock } from "./loop/loop_clock.ts";
+import { TurnLoop } from "./loop/event_loop.ts";
+import { TurnWatch } from "./loop/stall_detector.ts";
 
 /** How long connecting to a peer may take, and how long a peer may take nothing of a write. */
 const STALL_MS = 1_000;
@@ -217,7 +223,7 @@ export class Node {
     return this.#narrator.listeners.size > 0;
   }
 
-  /** Stops the node cleanly (`node_ending.ts`). `ended` is called as always. */
+  /** Stops the node cleanly (`shutdown.ts`). `ended` is called as always. */
   stop(): void {
     this.#ending.stop();
   }

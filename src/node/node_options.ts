@@ -4,13 +4,13 @@
  * @module
  */
 import type { Configuration, DraftyError } from "../../packraft/mod.ts";
-import type { AccessPolicy } from "../access/mod.ts";
-import type { Log } from "../console/mod.ts";
+import type { AccessPolicy } from "../auth/mod.ts";
+import type { Log } from "../observability/console/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import type { StateMachine } from "../machine/mod.ts";
-import type { NodeFigures } from "../metrics/mod.ts";
+import type { StateMachine } from "../state_machine/mod.ts";
+import type { NodeFigures } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
-import type { LocalConnection } from "./local_port.ts";
+import type { LocalConnection } from "./clients/local_port.ts";
 
 /** The options of a node. */
 export interface NodeOptions {

@@ -10,10 +10,10 @@ import type {
   RequestVoteRequest,
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
-import { memberOf } from "./configurations.ts";
-import { isRemoved, maybeAskIfRemoved, maybeBelieveRemoved, maybeTellRemoved } from "./departures.ts";
-import { maybeEndLife } from "./lives.ts";
-import { maybeAskAnew } from "./moved_cluster.ts";
+import { memberOf } from "./membership/configurations.ts";
+import { isRemoved, maybeAskIfRemoved, maybeBelieveRemoved, maybeTellRemoved } from "./membership/removal.ts";
+import { maybeEndLife } from "./rejoin/incarnations.ts";
+import { maybeAskAnew } from "./rejoin/moved_cluster.ts";
 import type { ServerState } from "./state.ts";
 import type { Candidate, PreCandidate } from "./role.ts";
 import { failTransfers } from "./transfer.ts";

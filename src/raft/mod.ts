@@ -3,7 +3,7 @@
  *
  * ```ts
  * import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
- * import { ADDRESS_BOOK } from "../addresses/mod.ts";
+ * import { ADDRESS_BOOK } from "../config/addresses/mod.ts";
  * import { NOTHING_RECOVERED, RaftServer } from "./mod.ts";
  *
  * const address = { host: "127.0.0.1", peerPort: 8001, clientPort: 9001 };
@@ -36,10 +36,10 @@
  * @module
  */
 export * from "./types.ts";
-export { memberOf, withAddresses } from "./configurations.ts";
-export { ENTRY_OVERHEAD_BYTES } from "./entry_list.ts";
-export { lastIndexAfter, lastIndexOf } from "./entry_span.ts";
-export { hasOtherLevels } from "./feature_levels.ts";
+export { memberOf, withAddresses } from "./membership/configurations.ts";
+export { ENTRY_OVERHEAD_BYTES } from "./log/entry_list.ts";
+export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
+export { hasOtherLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
 export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";

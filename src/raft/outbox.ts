@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { lastIndexOf } from "./entry_span.ts";
+import { lastIndexOf } from "./log/entry_span.ts";
 import type {
   Accepted,
   ChunkToSend,

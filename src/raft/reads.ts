@@ -14,7 +14,7 @@
  * @module
  */
 import type { ReadIndexRequest, ReadIndexResponse } from "../../packraft/mod.ts";
-import { broadcastHeartbeat } from "./appends.ts";
+import { broadcastHeartbeat } from "./replication/appends.ts";
 import type { ConfirmedRead, Follower, Leader, Read } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";

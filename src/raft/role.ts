@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Readings } from "./readings.ts";
-import type { Progress } from "./progress.ts";
+import type { Readings } from "./time/clock_readings.ts";
+import type { Progress } from "./replication/progress.ts";
 import type { Configuration, NodeId, RaftEvent, Recall, RejoinResponse, VoteRefusal } from "./types.ts";
 
 export interface Follower {

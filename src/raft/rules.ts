@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { isBelievable } from "./numbers.ts";
+import { isBelievable } from "./integrity/range_checks.ts";
 import type { Configuration, Member, NodeId, RoleName } from "./types.ts";
 
 /** The end of a log: what an election compares. */
@@ -101,7 +101,7 @@ export const RAFT_RULES: Rules = {
     candidate.lastLogTerm > own.lastLogTerm ||
     (candidate.lastLogTerm === own.lastLogTerm && candidate.lastLogIndex >= own.lastLogIndex),
 
-  /** A server takes an absurd number for a damaged one: once taken over, it could not be taken back (`numbers.ts`). */
+  /** A server takes an absurd number for a damaged one: once taken over, it could not be taken back (`range_checks.ts`). */
   isBelievable,
 
   /** A server that meets a larger term takes it and follows (section 5.1). */
@@ -168,13 +168,13 @@ export const RAFT_RULES: Rules = {
   /** It is answered when the state machine has come that far (thesis, 6.4). */
   mayAnswerRead: (lastApplied, readIndex) => lastApplied >= readIndex,
 
-  /** A leader may have been deposed: what it says of a moment counts if a quorum followed it then (`ages.ts`). */
+  /** A leader may have been deposed: what it says of a moment counts if a quorum followed it then (`staleness.ts`). */
   mayTellAge: (followed, quorum) => followed >= quorum,
 
   /** An answer is as old as its question: nobody knows how long either of them has waited. */
   currentSince: (askedMs) => askedMs,
 
-  /** The time is what the clocks of a quorum have reached: a single wrong clock moves nothing (`time_stamps.ts`). */
+  /** The time is what the clocks of a quorum have reached: a single wrong clock moves nothing (`timestamps.ts`). */
   reachedTime: reachedBy,
 
   /** A stamp does not count the time that the stamp before it has already counted. */
@@ -222,13 +222,13 @@ export const RAFT_RULES: Rules = {
   /** A follower stops for the state that was judged, and not for one that it has made since. */
   isVerdictForThis: (ownHash, wrongHash) => ownHash === wrongHash,
 
-  /** A question that nobody asks any more ends no life (`new_lives.ts`). */
+  /** A question that nobody asks any more ends no life (`rejoin_requests.ts`). */
   isQuestionHeeded: (isStillAsked) => isStillAsked,
 
   /** A life begins once: with the round that the log has of it, and with no other (`rejoin.ts`). */
   mayBegin: (admission, round) => admission === round,
 
-  /** A cluster is new if nobody tells of a past. An operator's word helps against silence only (`new_cluster.ts`). */
+  /** A cluster is new if nobody tells of a past. An operator's word helps against silence only (`bootstrap.ts`). */
   mayBeNew: (_isVouchedFor, isToldOfPast) => !isToldOfPast,
 
   /** A server asks whether it could win before it takes a new term with it to the others (PreVote; thesis, 9.6). */
@@ -245,11 +245,11 @@ export const RAFT_RULES: Rules = {
 
   /**
    * A vote or an acknowledgement counts if it comes from the life of the node that the log has. An earlier life has
-   * forgotten something. A later life is not known here, because this log is behind (`lives.ts`).
+   * forgotten something. A later life is not known here, because this log is behind (`incarnations.ts`).
    */
   countsForLife: (life, knownLife) => life === knownLife,
 
-  /** Only a committed entry silences an earlier life: it may lead the others, who have dropped the entry (`lives.ts`). */
+  /** Only a committed entry silences an earlier life: it may lead the others, who have dropped the entry (`incarnations.ts`). */
   mayAsk: (life, committedLife) => life >= committedLife,
 
   /** A candidate counts votes only by lives that its log has: then the winner has the entries of those lives too. */

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { maybeFreshen, readOwnClock } from "./ages.ts";
+import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
 import {
   handlePreVoteRequest,
   handlePreVoteResponse,
@@ -24,24 +24,24 @@ import {
   maybeStartElection,
   maybeWaitForLeader,
 } from "./election.ts";
-import { lastIndexOf } from "./entry_span.ts";
-import { levelAt, maybeRaiseLevel } from "./raising.ts";
-import { handleLifeNotice, whyOfAnotherLife } from "./lives.ts";
-import { malformationOf } from "./malformed.ts";
-import { absurdityOf } from "./numbers.ts";
+import { lastIndexOf } from "./log/entry_span.ts";
+import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
+import { handleLifeNotice, whyOfAnotherLife } from "./rejoin/incarnations.ts";
+import { malformationOf } from "./integrity/malformed.ts";
+import { absurdityOf } from "./integrity/range_checks.ts";
 import { dueMsOf } from "./role.ts";
-import { handleChangeMembers } from "./membership.ts";
+import { handleChangeMembers } from "./membership/membership.ts";
 import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";
-import { memberOf } from "./configurations.ts";
+import { memberOf } from "./membership/configurations.ts";
 import {
   askAgain,
   handleRejoinRequest,
   handleRejoinResponse,
   handleWhileRejoining,
   REJOIN_REASONS,
-} from "./rejoin.ts";
-import { becomeRejoining, toldAddressOf } from "./rejoin_role.ts";
-import { broadcastHeartbeat, flushAppends } from "./appends.ts";
+} from "./rejoin/rejoin.ts";
+import { becomeRejoining, toldAddressOf } from "./rejoin/rejoin_role.ts";
+import { broadcastHeartbeat, flushAppends } from "./replication/appends.ts";
 import {
   checkQuorum,
   handleAppendEntriesRequest,
@@ -49,7 +49,7 @@ import {
   handleLogTime,
   handlePropose,
   maybeCommit,
-} from "./replication.ts";
+} from "./replication/replication.ts";
 import {
   flushSnapshots,
   handleChunkStored,
@@ -61,11 +61,11 @@ import {
   handleSnapshotTaken,
   resendChunks,
   wantedAfter,
-} from "./snapshots.ts";
-import { handleNewState } from "./role_wishes.ts";
-import { isKnown, isWished, whyStrange } from "./senders.ts";
+} from "./replication/snapshots.ts";
+import { handleNewState } from "./role_requests.ts";
+import { isKnown, isWished, whyStrange } from "./membership/senders.ts";
 import { ServerState } from "./state.ts";
-import { timeStampOf } from "./time_stamps.ts";
+import { timeStampOf } from "./time/timestamps.ts";
 import {
   flushTransfer,
   handleLeadershipRequest,
@@ -73,7 +73,7 @@ import {
   handleTransfer,
   maybeEndTransfer,
 } from "./transfer.ts";
-import { maybeDoubtVouching } from "./new_cluster.ts";
+import { maybeDoubtVouching } from "./rejoin/bootstrap.ts";
 import type { RaftOptions } from "./options.ts";
 import { becomeFollower } from "./transitions.ts";
 import { type RaftView, viewOf } from "./view.ts";

@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { Clocks } from "./clocks.ts";
-import { Configurations, isNewer, memberOf, votersOf } from "./configurations.ts";
-import { RaftLog } from "./log.ts";
-import { LAST_NUMBER } from "./numbers.ts";
+import { Clocks } from "./time/clocks.ts";
+import { Configurations, isNewer, memberOf, votersOf } from "./membership/configurations.ts";
+import { RaftLog } from "./log/log.ts";
+import { LAST_NUMBER } from "./integrity/range_checks.ts";
 import type { RaftOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
-import { Rivals } from "./rivals.ts";
+import { Rivals } from "./rejoin/duplicate_ids.ts";
 import type { Role } from "./role.ts";
 import { type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
-import { StateHashes } from "./state_hashes.ts";
+import { StateHashes } from "./integrity/state_hashes.ts";
 import type {
   Configuration,
   Doubt,
@@ -38,7 +38,7 @@ export class ServerState {
   // Persistent, with the log.
   currentTerm: number;
   votedFor: NodeId;
-  /** The index of the entry with which the present life began; 0 for the cluster's own beginning (`lives.ts`). */
+  /** The index of the entry with which the present life began; 0 for the cluster's own beginning (`incarnations.ts`). */
   life: number;
   /** A server whose log ends before this must not lead. This server's own log may end before it (`moved_cluster.ts`). */
   owedEnd: LogPosition | undefined;
@@ -83,7 +83,7 @@ export class ServerState {
   waitsInDebt = 0;
   readonly rivals: Rivals;
   doubt: Doubt | undefined;
-  /** Since the start of this life, by the clock that measures ages (`ages.ts`). */
+  /** Since the start of this life, by the clock that measures ages (`staleness.ts`). */
   steadyMs = 0;
   /** All writes that were answered before the clock showed this are applied here; undefined if that was never so. */
   currentMs: number | undefined;

@@ -8,11 +8,11 @@
  * @module
  */
 import type { LeadershipRequest, TimeoutNowRequest } from "../../packraft/mod.ts";
-import { memberOf } from "./configurations.ts";
-import { isHeard } from "./followers.ts";
-import { notMember } from "./membership.ts";
-import { broadcastHeartbeat } from "./appends.ts";
-import type { Progress } from "./progress.ts";
+import { memberOf } from "./membership/configurations.ts";
+import { isHeard } from "./replication/followers.ts";
+import { notMember } from "./membership/membership.ts";
+import { broadcastHeartbeat } from "./replication/appends.ts";
+import type { Progress } from "./replication/progress.ts";
 import type { Leader, LeaderTransfer } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import { becomeCandidate, becomeFollower } from "./transitions.ts";

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { newReadings } from "./readings.ts";
-import { newProgress } from "./progress.ts";
+import { newReadings } from "./time/clock_readings.ts";
+import { newProgress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
 import { newFollower, type ServerState } from "./state.ts";
-import { noteLedUpTo, takeFirstStamp } from "./time_stamps.ts";
+import { noteLedUpTo, takeFirstStamp } from "./time/timestamps.ts";
 import type { NodeId } from "./types.ts";
 
 /** Follows in `term`, which is currentTerm or a larger one; `leader` is 0 while unknown. */

@@ -63,7 +63,7 @@ export type Doubt =
   /** A leader has found that its disk was put back. It surely lacks something, so its recall is lost. */
   | { readonly kind: "putBack" }
   /**
-   * It began on an operator's word that the cluster is new (`new_cluster.ts`). That counts only while its log is empty.
+   * It began on an operator's word that the cluster is new (`bootstrap.ts`). That counts only while its log is empty.
    * `firstVoteTerm` is 0 until it has voted.
    */
   | { readonly kind: "vouchedFor"; readonly firstVoteTerm: number };
@@ -128,7 +128,7 @@ export interface Proposal {
   readonly data: Uint8Array;
 }
 
-/** The roles that a person can wish for (`role_wishes.ts`). */
+/** The roles that a person can wish for (`role_requests.ts`). */
 export type WishedRole = "follower" | "candidate" | "leader";
 
 /** What a node says of itself with each message. */
@@ -357,7 +357,7 @@ export type RaftEvent =
   | { readonly kind: "notRegistered"; readonly members: readonly NodeId[] }
   /** There is no next term, or no next entry: the numbers have come to their end. */
   | { readonly kind: "atEnd"; readonly what: "term" | "entry" }
-  /** This server is so far ahead of `by`, which is in `term`, that `by` does not believe it (`numbers.ts`). */
+  /** This server is so far ahead of `by`, which is in `term`, that `by` does not believe it (`range_checks.ts`). */
   | { readonly kind: "notBelieved"; readonly by: NodeId; readonly term: number; readonly ownTerm: number }
   /** The cluster has a feature level that this server does not know: it came with that version. */
   | { readonly kind: "outdatedProgram"; readonly neededVersion: string }

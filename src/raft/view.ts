@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { ageMsOf, isOutOfTouch } from "./ages.ts";
-import type { RaftLog } from "./log.ts";
-import type { Progress } from "./progress.ts";
+import { ageMsOf, isOutOfTouch } from "./time/staleness.ts";
+import type { RaftLog } from "./log/log.ts";
+import type { Progress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { Configuration, LogPosition, NodeId, RoleName } from "./types.ts";
@@ -23,7 +23,7 @@ export interface RaftView {
   readonly lastApplied: number;
   /** The newest snapshot; index 0 if there is none. */
   readonly snapshot: LogPosition;
-  /** Which life of the node this is (`lives.ts`). */
+  /** Which life of the node this is (`incarnations.ts`). */
   readonly life: number;
   readonly log: Pick<
     RaftLog,

@@ -12,7 +12,7 @@
  * @module
  */
 import type { Entry, PeerMessage } from "../../packraft/mod.ts";
-import type { ReplicatedState } from "../machine/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type NodeId, type RaftView } from "../raft/mod.ts";
 
 /** A backlog that is gone after this much work delays no write, unless it outgrows its limit. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LoggedTime } from "../machine/mod.ts";
+import type { LoggedTime } from "../state_machine/mod.ts";
 import type { LogPosition } from "../raft/mod.ts";
 import { formatDuration } from "./durations.ts";
 

@@ -12,7 +12,7 @@ import type { WriteObstacle } from "../../packraft/mod.ts";
 import type { Persist } from "../raft/mod.ts";
 import type { DurableStorage } from "../storage/durable_storage.ts";
 import { StorageBlockedError } from "../storage/errors.ts";
-import type { ReplicaOutput } from "./surroundings.ts";
+import type { ReplicaOutput } from "./options.ts";
 
 type DiskOutput = Pick<ReplicaOutput<unknown>, "tell" | "waitForDisk">;
 

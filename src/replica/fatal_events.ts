@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OutdatedProgramError } from "../machine/mod.ts";
+import { OutdatedProgramError } from "../state_machine/mod.ts";
 import type { NodeId, RaftEvent } from "../raft/mod.ts";
 import { DivergedError } from "./errors.ts";
 

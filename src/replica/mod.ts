@@ -4,19 +4,12 @@
  * @module
  */
 export { Replica } from "./replica.ts";
-export type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
+export type { ReplicaOptions, ReplicaOutput } from "./options.ts";
 export { DivergedError, MembersError, type ReplicaErrorCode } from "./errors.ts";
 export type { ReplicaEvent } from "./events.ts";
-export type { ReplicaRequest } from "./asked.ts";
-export { isSameCluster, Strangers } from "./strangers.ts";
-export type { NewsStream } from "./news_stream.ts";
-export type { WaitingRequest } from "./waiting_writes.ts";
-export { type HostFacts, notFromHere, notUnderstood } from "./responses.ts";
-export {
-  neededVersionOf,
-  sentenceOfEvent,
-  sentenceOfPeerMessage,
-  sentenceOfRequest,
-  sentenceOfResponse,
-  shown,
-} from "./sentences.ts";
+export type { ReplicaRequest } from "./requests/request_context.ts";
+export { isSameCluster, Strangers } from "./foreign_nodes.ts";
+export type { NewsStream } from "./requests/watch_stream.ts";
+export type { WaitingRequest } from "./requests/pending_writes.ts";
+export { type HostFacts, notFromHere, notUnderstood } from "./requests/responses.ts";
+export { nodeList } from "./requests/responses.ts";

@@ -15,7 +15,7 @@
  * @module
  */
 import { type ClientResponseOf, encodeTimeStamp, type Entry, type PeerMessage } from "../../packraft/mod.ts";
-import type { ReplicatedState } from "../machine/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
 import {
   type ChunkToStore,
   type LogPosition,
@@ -28,22 +28,22 @@ import {
   type WishedRole,
 } from "../raft/mod.ts";
 import type { EntriesRead } from "../storage/durable_storage.ts";
-import { ApplyPace } from "./apply_pace.ts";
-import type { ReplicaRequest } from "./asked.ts";
+import { ApplyPace } from "./apply_throttle.ts";
+import type { ReplicaRequest } from "./requests/request_context.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
 import { requireSoundState } from "./fatal_events.ts";
-import { configurationToStartWith, requireSameBeginning } from "./first_members.ts";
-import { Requests } from "./requests.ts";
-import { NO_HOST, shuttingDown } from "./responses.ts";
-import { SnapshotReceiving, SnapshotSending } from "./snapshot_transfer.ts";
-import { SnapshotWork } from "./snapshot_work.ts";
-import { Succession } from "./succession.ts";
-import type { ReplicaOptions, ReplicaOutput } from "./surroundings.ts";
-import { TimePassing } from "./time_passing.ts";
+import { configurationToStartWith, requireSameBeginning } from "./initial_members.ts";
+import { Requests } from "./requests/requests.ts";
+import { NO_HOST, shuttingDown } from "./requests/responses.ts";
+import { SnapshotReceiving, SnapshotSending } from "./snapshots/snapshot_transfer.ts";
+import { SnapshotWork } from "./snapshots/snapshot_scheduler.ts";
+import { Succession } from "./step_down.ts";
+import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
+import { TimePassing } from "./expiry_ticker.ts";
 import { wholeMessageOf } from "./unloaded_entries.ts";
-import type { WaitingRequest } from "./waiting_writes.ts";
+import type { WaitingRequest } from "./requests/pending_writes.ts";
 
 /**
  * A replica. An `Asker` is whoever has asked for something, in the form that the node knows. The replica hands it back
@@ -156,7 +156,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return this.#raft.committedConfiguration.clusterUid;
   }
 
-  /** Which life of its node this is (`src/raft/lives.ts`). */
+  /** Which life of its node this is (`src/raft/rejoin/incarnations.ts`). */
   get life(): number {
     return this.#raft.life;
   }

@@ -1,5 +1,5 @@
 /**
- * Gets entries from the disk that the server no longer has in memory (`src/raft/entry_list.ts`).
+ * Gets entries from the disk that the server no longer has in memory (`src/raft/log/entry_list.ts`).
  *
  * That can fail: a snapshot has removed their segment, or the disk has damaged them. Nothing is lost then, because
  * unloaded entries are applied. The message is dropped, as the network may drop any, and the follower gets a snapshot.

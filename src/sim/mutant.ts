@@ -5,10 +5,10 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
-import type { RequestProgress } from "../client/decisions.ts";
-import type { EventPlatform } from "../client/event_platform.ts";
+import type { RequestProgress } from "../client/routing/retry_policy.ts";
+import type { EventPlatform } from "../client/transport/event_platform.ts";
 import type { Store } from "../kv/mod.ts";
-import type { ClientAsker } from "../node/client_listener.ts";
+import type { ClientAsker } from "../node/clients/client_listener.ts";
 import type { ByteStream, Platform } from "../node/platform.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../raft/mod.ts";
 import type { Replica } from "../replica/mod.ts";

@@ -9,7 +9,7 @@ import type { NodeOptions } from "../node/node_options.ts";
 import type { Proof } from "../node/platform.ts";
 import { type Configuration, type NodeId, RAFT_RULES } from "../raft/mod.ts";
 import type { ReplicaOptions } from "../replica/mod.ts";
-import type { MachineWorld } from "./machine_world.ts";
+import type { MachineWorld } from "./host_world.ts";
 import type { Mutant } from "./mutant.ts";
 import type { Settings } from "./settings.ts";
 

@@ -5,16 +5,16 @@
  * @module
  */
 import type { NodeId } from "../raft/mod.ts";
-import { type Action, planOf } from "./actions.ts";
-import type { InvariantName } from "./invariants.ts";
-import { checkLinearizability, describeViolation } from "./linearizability.ts";
-import { isMajority } from "./membership.ts";
+import { type Action, planOf } from "./faults/actions.ts";
+import type { InvariantName } from "./checkers/invariants.ts";
+import { checkLinearizability, describeViolation } from "./linearizability/linearizability.ts";
+import { isMajority } from "./faults/membership.ts";
 import type { Mutant } from "./mutant.ts";
-import { logsOf, type NodeLog } from "./node_logs.ts";
+import { logsOf, type NodeLog } from "./report/node_logs.ts";
 import { Random } from "../platform/virtual/random.ts";
 import { type Settings, settingsOf, type SettingsOverride } from "./settings.ts";
-import type { TraceLine } from "./trace.ts";
-import { Violation } from "./violation.ts";
+import type { TraceLine } from "./report/trace.ts";
+import { Violation } from "./checkers/violation.ts";
 import { World } from "./world.ts";
 
 /** How long a healed majority may take to serve a write and to agree. */

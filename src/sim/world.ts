@@ -6,42 +6,42 @@
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
 import type { Configuration, NodeId } from "../raft/mod.ts";
+import { type ReplicaEvent } from "../replica/mod.ts";
 import {
-  type ReplicaEvent,
   sentenceOfEvent,
   sentenceOfPeerMessage,
   sentenceOfRequest,
   sentenceOfResponse,
-} from "../replica/mod.ts";
-import { type Fault, sentenceOfFault } from "./actions.ts";
-import { Ambush } from "./ambush.ts";
-import { writtenAt } from "./answered_writes.ts";
-import { addressAt, beginningOf } from "./beginnings.ts";
-import { flipBit, type FlipTarget } from "./bit_flips.ts";
-import { Checker } from "./checker.ts";
-import { type ClientConfiguration, type ClientWorld, SimClient } from "./client.ts";
-import { Directories, type DirectoriesWorld, isDirectoryFault } from "./directories.ts";
+} from "../observability/log/message_format.ts";
+import { type Fault, sentenceOfFault } from "./faults/actions.ts";
+import { Ambush } from "./faults/ambush.ts";
+import { writtenAt } from "./checkers/acknowledged_writes.ts";
+import { addressAt, beginningOf } from "./bootstrap.ts";
+import { flipBit, type FlipTarget } from "./faults/bit_flips.ts";
+import { Checker } from "./checkers/checker.ts";
+import { type ClientConfiguration, type ClientWorld, SimClient } from "./workload/client.ts";
+import { Directories, type DirectoriesWorld, isDirectoryFault } from "./faults/directories.ts";
 import { EventQueue } from "../platform/virtual/event_queue.ts";
-import { canLose, loseFiles } from "./file_losses.ts";
-import { Hearing } from "./hearing.ts";
-import { HistoryRecorder } from "./history.ts";
-import { Machine } from "./machine.ts";
-import type { MachineWorld } from "./machine_world.ts";
-import { isMembershipFault, Membership, type MembershipWorld } from "./membership.ts";
+import { canLose, loseFiles } from "./faults/file_losses.ts";
+import { Hearing } from "./workload/watch_connection.ts";
+import { HistoryRecorder } from "./linearizability/history.ts";
+import { Machine } from "./host.ts";
+import type { MachineWorld } from "./host_world.ts";
+import { isMembershipFault, Membership, type MembershipWorld } from "./faults/membership.ts";
 import type { Mutant } from "./mutant.ts";
 import { CALM_NETWORK, type End, Network } from "../platform/virtual/network.ts";
 import { SimDisk } from "../platform/virtual/disk.ts";
 import { LocalClock } from "../platform/virtual/local_clock.ts";
 import { Process } from "../platform/virtual/process.ts";
 import { Streams } from "../platform/virtual/streams.ts";
-import { Operator } from "./operator.ts";
+import { Operator } from "./faults/operator.ts";
 import { Random } from "../platform/virtual/random.ts";
-import { packetsIn, Questions } from "./questions.ts";
+import { packetsIn, Questions } from "./workload/raw_client.ts";
 import type { Settings } from "./settings.ts";
-import { Soundness, type SoundnessWorld } from "./soundness.ts";
-import { StoreClient } from "./store_client.ts";
-import { KIND_OF_EVENT, kindOfRequest, Trace } from "./trace.ts";
-import { Violation } from "./violation.ts";
+import { Soundness, type SoundnessWorld } from "./checkers/disk_integrity.ts";
+import { StoreClient } from "./workload/store_client.ts";
+import { KIND_OF_EVENT, kindOfRequest, Trace } from "./report/trace.ts";
+import { Violation } from "./checkers/violation.ts";
 import { WallClock } from "../platform/virtual/wall_clock.ts";
 
 export interface WorldOptions {

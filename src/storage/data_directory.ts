@@ -28,8 +28,8 @@ import type {
 import { DataDirectoryError, StorageBlockedError, StorageIoError } from "./errors.ts";
 import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
-import { SnapshotFiles } from "./snapshot_files.ts";
-import { WriteAheadLog } from "./write_ahead_log.ts";
+import { SnapshotFiles } from "./snapshot/snapshot_files.ts";
+import { WriteAheadLog } from "./wal/write_ahead_log.ts";
 
 export type { OpenOptions, RecoveryReport };
 

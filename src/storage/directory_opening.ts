@@ -12,27 +12,27 @@
  *
  * @module
  */
-import { isNewer } from "../raft/configurations.ts";
-import { lastIndexAfter } from "../raft/entry_span.ts";
+import { isNewer } from "../raft/membership/configurations.ts";
+import { lastIndexAfter } from "../raft/log/entry_span.ts";
 import type { LogPosition, Recall, Recovered } from "../raft/types.ts";
-import { NO_POSITION, type RecoveredLog, recoverLog } from "./recovery.ts";
+import { NO_POSITION, type RecoveredLog, recoverLog } from "./wal/recovery.ts";
 import {
   checkOwner,
   committedUidOf,
   type SnapshotFile,
   type Survey,
   surveyDirectory,
-} from "./directory_survey.ts";
+} from "./directory_scan.ts";
 import { type DiskGuard } from "./disk_guard.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
 import { CHANGED_AFTER_MS, LOCK_FILE_NAME, type LockNote } from "./lock_file.ts";
-import { encodeSegmentHeader, segmentName } from "./segment_format.ts";
-import { restoreFrom, SnapshotFiles } from "./snapshot_files.ts";
-import { SnapshotDamage } from "./snapshot_reader.ts";
-import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./write_ahead_log.ts";
+import { encodeSegmentHeader, segmentName } from "./wal/segment_format.ts";
+import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
+import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
+import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
 
 /** How large a segment is unless said otherwise. */
 export const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;

@@ -17,9 +17,9 @@
  *
  * @module
  */
-import { ByteReader } from "../../packraft/byte_reader.ts";
-import { ByteWriter } from "../../packraft/byte_writer.ts";
-import { crc32 } from "../../packraft/crc32.ts";
+import { ByteReader } from "../../packraft/bytes/byte_reader.ts";
+import { ByteWriter } from "../../packraft/bytes/byte_writer.ts";
+import { crc32 } from "../../packraft/bytes/crc32.ts";
 import { PackraftError } from "../../packraft/errors.ts";
 import {
   MAX_CLUSTER_ID_BYTES,

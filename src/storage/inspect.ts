@@ -4,21 +4,21 @@
  *
  * @module
  */
-import { decodeMembership } from "../../packraft/member_list.ts";
-import { lastIndexAfter, lastIndexOf } from "../raft/entry_span.ts";
+import { decodeMembership } from "../../packraft/messages/member_list.ts";
+import { lastIndexAfter, lastIndexOf } from "../raft/log/entry_span.ts";
 import type { Entry, Recall } from "../raft/types.ts";
 import { modeProblemOf } from "./data_directory.ts";
-import { findChain } from "./segment_chain.ts";
-import { type RecoveredLog, recoverLog, type Tear } from "./recovery.ts";
+import { findChain } from "./wal/segment_chain.ts";
+import { type RecoveredLog, recoverLog, type Tear } from "./wal/recovery.ts";
 import { missingSegmentOf, recallOf, restoreNewest, whyCopied } from "./directory_opening.ts";
-import { checkOwner, type SegmentFile, type Survey, surveyDirectory } from "./directory_survey.ts";
+import { checkOwner, type SegmentFile, type Survey, surveyDirectory } from "./directory_scan.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
 import { decodeLockText, LOCK_FILE_NAME, type LockNote, NO_NOTE } from "./lock_file.ts";
-import { decodeRecord, type RecordContent } from "./log_content.ts";
-import { SegmentReader } from "./segment_reader.ts";
+import { decodeRecord, type RecordContent } from "./wal/log_content.ts";
+import { SegmentReader } from "./wal/segment_reader.ts";
 
 /** What a start would make of a file. A `spare` one would not be needed, if the newest snapshot could be used. */
 export type FileUse = "used" | "notNeeded" | "spare" | "damaged";

@@ -2,8 +2,8 @@
 import { assertEquals } from "@std/assert";
 import type { Page } from "playwright-core";
 import { connect, type DraftyStore } from "../../src/client/mod.ts";
-import { HttpCluster } from "../gateways/http_node.ts";
-import { writeTokens } from "../gateways/token_files.ts";
+import { HttpCluster } from "../http/http_node.ts";
+import { writeTokens } from "../http/token_files.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 

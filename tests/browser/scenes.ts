@@ -5,11 +5,11 @@
  */
 import type { PaceReport, TrafficReport } from "../../packraft/mod.ts";
 import type { SightResponse } from "../../src/client/mod.ts";
-import type { NodeReport } from "../../src/explanation/cluster_reports.ts";
-import type { NodeAnswer } from "../../src/picture/asked_node.ts";
-import type { Picture } from "../../src/picture/picture.ts";
-import { ASKING, follower, leader, report, UNANSWERED } from "../explanation/node_reports.ts";
-import { answer, picture } from "../picture/answers.ts";
+import type { NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
+import type { NodeAnswer } from "../../src/diagnostics/overview/polled_node.ts";
+import type { Picture } from "../../src/diagnostics/overview/overview.ts";
+import { ASKING, follower, leader, report, UNANSWERED } from "../diagnostics/explain/node_reports.ts";
+import { answer, picture } from "../diagnostics/overview/responses.ts";
 
 /** How the page should sum it up, and the answers of the nodes after so many seconds. */
 export interface Scene {

@@ -1,9 +1,9 @@
 /** The page shows at a glance what a cluster goes through, to everybody, on every screen. */
 import { assertEquals } from "@std/assert";
 import type { Browser } from "playwright-core";
-import { FrontDoor } from "../../src/gateways/http/mod.ts";
-import { pageOf } from "../../src/gateways/page/mod.ts";
-import { exchangeWith } from "../gateways/door.ts";
+import { FrontDoor } from "../../src/http/mod.ts";
+import { pageOf } from "../../src/http/ui/mod.ts";
+import { exchangeWith } from "../http/test_server.ts";
 import { runtimePlatform } from "../../src/client/mod.ts";
 import { browserTest, keepPicture, openPage, requireOpenToAll } from "./browser.ts";
 import { pictureOf, type Scene, SCENES } from "./scenes.ts";

@@ -8,7 +8,7 @@ import type { ClientResponseOf } from "../../packraft/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../src/config/mod.ts";
 import { Link } from "./link.ts";
 import { NodeProcess } from "./node_process.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "./waiting.ts";
 
 const HOST = "127.0.0.1";

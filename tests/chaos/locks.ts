@@ -10,7 +10,7 @@
 import Table from "cli-table3";
 import { type ChaosSettings, endWithSignals, settingsOf } from "./settings.ts";
 import { TestCluster } from "./cluster.ts";
-import { fightForLock, type LockFightResult } from "./lock_fight.ts";
+import { fightForLock, type LockFightResult } from "./lock_contention.ts";
 
 async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number> {
   console.log(`a fight for a lock: ${nodeCount} nodes, ${minutes} min, seed ${seed}`);

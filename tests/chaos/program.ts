@@ -9,7 +9,7 @@
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { type CommandLine, commandOf } from "../../src/cli/self.ts";
-import { shellQuoted } from "../../src/cli/shell_quoting.ts";
+import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 
 export const PROGRAM_PATH = environmentVariable("DRAFTY_TEST_PROGRAM") ??
   fileURLToPath(new URL("../../drafty.ts", import.meta.url));

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { AnsweredWrites } from "../../src/sim/answered_writes.ts";
-import { HistoryRecorder, type Operation } from "../../src/sim/history.ts";
-import { checkLinearizability, describeViolation } from "../../src/sim/linearizability.ts";
+import { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
+import { HistoryRecorder, type Operation } from "../../src/sim/linearizability/history.ts";
+import { checkLinearizability, describeViolation } from "../../src/sim/linearizability/linearizability.ts";
 import type { TestCluster } from "./cluster.ts";
 import { CONSOLE_FAULTS, type Fault, LINK_FAULTS, PROCESS_FAULTS, SYSTEM_CALL_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";

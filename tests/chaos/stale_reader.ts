@@ -5,7 +5,7 @@
  * @module
  */
 import { type ClientResponseOf, encodePacket, PacketReader } from "../../packraft/mod.ts";
-import type { AnsweredWrites } from "../../src/sim/answered_writes.ts";
+import type { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
 import { sleep } from "./waiting.ts";
 
 export interface StaleReaderOptions {

@@ -6,7 +6,7 @@
  */
 import { equals } from "@std/bytes";
 import { allSinglesOf, type Entry } from "../../packraft/mod.ts";
-import { DenoFileSystem } from "../../src/platform/deno/deno_file_system.ts";
+import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
 import { type Command, decodeCommand, Store } from "../../src/kv/mod.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import type { TestCluster } from "./cluster.ts";

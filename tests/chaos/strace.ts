@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { segmentName } from "../../src/storage/segment_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import type { TestCluster } from "./cluster.ts";
 import { eventually } from "./waiting.ts";
 

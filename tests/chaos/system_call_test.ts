@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertRejects } from "@std/assert";
 import { NoSpaceError } from "../../src/client/mod.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { TestCluster, withCluster } from "./cluster.ts";
 import { processProblem, testOnProcesses, testWithStrace } from "./registration.ts";
 import { type Acknowledged, problemsOf, storedLogs } from "./stored_logs.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { ClientError, DraftyClient, OutcomeUnknownError, type ServerAddress } from "../../src/client/mod.ts";
-import type { AnsweredWrites } from "../../src/sim/answered_writes.ts";
-import type { HistoryRecorder } from "../../src/sim/history.ts";
+import type { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
+import type { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 import { sleep } from "./waiting.ts";

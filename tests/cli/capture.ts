@@ -1,7 +1,7 @@
 /**
  * The command line run inside the test, with what it prints.
  */
-import type { CliIo } from "../../src/cli/io.ts";
+import type { CliIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 
 export interface Captured {

@@ -2,7 +2,7 @@
  * Commands refuse to send a token without TLS to a non-loopback host.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { askingOf } from "../../src/cli/client_asking.ts";
+import { askingOf } from "../../src/cli/commands/client/client_targets.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write", "env");

@@ -1,9 +1,9 @@
 /** The completion scripts, asked by the shells that they are for. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
+import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
 import { contextsOf } from "../../src/cli/completion_command.ts";
-import { shellQuoted } from "../../src/cli/shell_quoting.ts";
+import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");

@@ -2,7 +2,7 @@
  * The program as people run it: real processes, real sockets, real files.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { permitted } from "./capture.ts";

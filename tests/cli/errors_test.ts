@@ -2,7 +2,7 @@ import { assertEquals, assertNotMatch } from "@std/assert";
 import { DraftyError } from "../../packraft/mod.ts";
 import { CommandError, endOfError, ENDS, EXIT_CODES, sentenceOf, UsageError } from "../../src/cli/errors.ts";
 import { adviceOf } from "../../src/cli/hints.ts";
-import { IoError } from "../../src/cli/io.ts";
+import { IoError } from "../../src/cli/terminal/io.ts";
 import { NoLeaderError, OutcomeUnknownError, RefusedError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { RemovedError, UnknownNodeError } from "../../src/node/mod.ts";

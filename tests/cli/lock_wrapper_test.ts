@@ -1,8 +1,8 @@
 /** `client lock` with real processes: the guard, signal forwarding and the inspector. */
 import { assertEquals } from "@std/assert";
-import { linesOf } from "../../src/cli/lines.ts";
-import { LocalCluster } from "../../src/cli/local_cluster.ts";
-import { killAll, survivorsOf } from "../../src/cli/process_tree.ts";
+import { linesOf } from "../../src/cli/terminal/lines.ts";
+import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
+import { killAll, survivorsOf } from "../../src/cli/commands/lock/process_tree.ts";
 import { programCommand } from "../chaos/program.ts";
 import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
 import { permitted } from "./capture.ts";

@@ -3,7 +3,7 @@
  * a parent in Node or Go would.
  */
 import { Socket } from "node:net";
-import { processIo } from "../../src/cli/io.ts";
+import { processIo } from "../../src/cli/terminal/io.ts";
 
 const LENGTHS = [0, 7, 300, 1_023, 1_024, 2_000, 4_095, 4_096, 9_000];
 

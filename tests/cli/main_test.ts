@@ -1,10 +1,10 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { CLIENT_COMMANDS } from "../../src/cli/client_commands.ts";
+import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import type { CommandText } from "../../src/cli/command.ts";
 import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
 import { EXIT_CODES } from "../../src/cli/errors.ts";
-import { ClosedPipe } from "../../src/cli/io.ts";
+import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { VERSION } from "../../src/version.ts";
 import { permitted, run, runWith, SILENT_IO } from "./capture.ts";

@@ -1,7 +1,7 @@
 /**
  * A data directory of real files, as a node has left it: for the commands that look into one.
  */
-import { DenoFileSystem } from "../../src/platform/deno/deno_file_system.ts";
+import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
 import { encodeCommand, Store } from "../../src/kv/mod.ts";
 import type { Entry } from "../../src/raft/mod.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";

@@ -7,9 +7,9 @@ import {
   versionOf,
   versionstampOf,
 } from "../../packraft/mod.ts";
-import { callsOf, storeOf } from "../../src/cli/store_access.ts";
+import { callsOf, storeOf } from "../../src/cli/commands/client/store_access.ts";
 import { DraftyClient, encodeTupleKey, encodeV8 } from "../../src/client/mod.ts";
-import { HttpCluster } from "../gateways/http_node.ts";
+import { HttpCluster } from "../http/http_node.ts";
 import { mutation, range } from "../kv/store_commands.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { run, runWith } from "./capture.ts";

@@ -1,6 +1,6 @@
 /** A typo never runs or suggests a destructive command. The REPL parses its lines with `requestOf` too. */
 import { assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { requestOf } from "../../src/cli/client_request.ts";
+import { requestOf } from "../../src/cli/commands/client/client_request.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { run } from "./capture.ts";
 

@@ -1,11 +1,11 @@
 /** Stored bytes must never reach a terminal as control sequences. */
 import { assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert";
-import { processIo } from "../../src/cli/io.ts";
+import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { storeOf } from "../../src/cli/store_access.ts";
+import { storeOf } from "../../src/cli/commands/client/store_access.ts";
 import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
 import { logLine } from "../../src/platform/deno/log_formats.ts";
-import { HttpCluster } from "../gateways/http_node.ts";
+import { HttpCluster } from "../http/http_node.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { SILENT_IO } from "./capture.ts";
 

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { getEventListeners } from "node:events";
 import { onAbort } from "../../src/client/abort_listeners.ts";
-import { unlessAborted } from "../../src/client/call_limits.ts";
+import { unlessAborted } from "../../src/client/routing/call_limits.ts";
 
 Deno.test("calls that share a signal give it one listener, and all end when it is aborted", async () => {
   const stopping = new AbortController();

@@ -4,14 +4,14 @@
  * @module
  */
 import { type ClientRequest, type ClientResponse, encodePacket, type ReadMode } from "../../packraft/mod.ts";
-import { Caller } from "../../src/client/caller.ts";
+import { Caller } from "../../src/client/routing/caller.ts";
 import type { ClientError } from "../../src/client/errors.ts";
-import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/event_platform.ts";
+import type { Connecting, EventPlatform, StreamEvents } from "../../src/client/transport/event_platform.ts";
 import type { CallOptions } from "../../src/client/options.ts";
-import { PageQueue } from "../../src/client/page_queue.ts";
+import { PageQueue } from "../../src/client/transport/page_queue.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
-import { packetsIn } from "../../src/sim/questions.ts";
+import { packetsIn } from "../../src/sim/workload/raw_client.ts";
 import { errorResponse } from "./fake_server.ts";
 
 const KEY = new Uint8Array([1]);

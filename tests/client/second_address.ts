@@ -5,7 +5,7 @@
  * @module
  */
 import dns from "node:dns";
-import { connectSocket } from "../../src/client/node_socket.ts";
+import { connectSocket } from "../../src/client/transport/node_socket.ts";
 
 const ADDRESSES = [{ address: "::1", family: 6 }, { address: "127.0.0.1", family: 4 }];
 

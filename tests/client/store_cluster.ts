@@ -8,7 +8,7 @@ import {
   type ClientRequestOf,
   type ClientResponse,
 } from "../../packraft/mod.ts";
-import { digestOf } from "../../src/machine/mod.ts";
+import { digestOf } from "../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";

@@ -10,7 +10,7 @@ import {
   type ServerAddress,
   tlsPlatform,
 } from "../../src/client/mod.ts";
-import { member, report, voters } from "../explanation/node_reports.ts";
+import { member, report, voters } from "../diagnostics/explain/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, type Reply } from "./fake_server.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";

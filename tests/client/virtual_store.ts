@@ -11,7 +11,7 @@ import {
   StoreCalls,
 } from "../../src/client/mod.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
-import { packetsIn } from "../../src/sim/questions.ts";
+import { packetsIn } from "../../src/sim/workload/raw_client.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
 export class VirtualStore {

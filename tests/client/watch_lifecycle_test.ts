@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { BadAnswerError, connect, type DraftyStore, NoAnswerError, openKv } from "../../src/client/mod.ts";
 import { Reconnector } from "../../src/client/store/reconnector.ts";
-import { WriteBarriers } from "../../src/client/write_barriers.ts";
+import { WriteBarriers } from "../../src/client/session/write_barriers.ts";
 import { questionOf } from "../kv/store_commands.ts";
 import { testOnLoopback, until } from "../node/loopback.ts";
 import { errorResponse } from "./fake_server.ts";

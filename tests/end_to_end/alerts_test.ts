@@ -10,7 +10,7 @@ import { environmentVariable } from "../../src/cli/environment.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, handOver, PATIENCE_MS } from "../chaos/waiting.ts";
-import { HttpCluster } from "../gateways/http_node.ts";
+import { HttpCluster } from "../http/http_node.ts";
 import { END, INTERVAL, type Scrape, seriesOf } from "./scrapes.ts";
 
 const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));

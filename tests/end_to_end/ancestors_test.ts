@@ -1,8 +1,8 @@
 /** docs/ancestors.md: each row has something to see, and what it tells to type works on a cluster of three. */
 import { assert, assertEquals } from "@std/assert";
 import DOCUMENT from "../../docs/ancestors.md" with { type: "text" };
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { clusterToml } from "../../src/cli/local_cluster.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 

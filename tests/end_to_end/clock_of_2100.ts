@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { processIo } from "../../src/cli/io.ts";
+import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 
 if (import.meta.main) {

@@ -6,7 +6,7 @@
  */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
@@ -43,7 +43,7 @@ class Example {
     Deno.writeTextFileSync(`${this.folder}/cluster.toml`, toml.join("\n"));
     const imports = {
       "@drafty/drafty": new URL("mod.ts", ROOT).href,
-      "@drafty/drafty/testing": new URL("src/testing/mod.ts", ROOT).href,
+      "@drafty/drafty/testing": new URL("src/state_machine/conformance/mod.ts", ROOT).href,
     };
     Deno.writeTextFileSync(`${this.folder}/deno.json`, JSON.stringify({ imports }));
     for (const file of ["counter.ts", "counter_test.ts", "node.ts", "count.ts"]) {

@@ -1,7 +1,7 @@
 /** Disks that lose something, under real nodes: damaged, wiped and copied directories, and every byte flipped. */
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { DenoFileSystem } from "../../src/platform/deno/deno_file_system.ts";
+import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
 import { TestCluster, withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";

@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { withCluster } from "../chaos/cluster.ts";
-import { DeafClients, type DeafRequest, listOf, watchOf } from "../chaos/deaf_clients.ts";
+import { DeafClients, type DeafRequest, listOf, watchOf } from "../chaos/non_reading_clients.ts";
 import type { NodeProcess } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";

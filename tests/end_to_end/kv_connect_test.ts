@@ -10,7 +10,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { handOver, sleep } from "../chaos/waiting.ts";
-import { fileOf, run, runInDeno, suiteInDeno, suiteInNode } from "../gateways/kv_clients.ts";
+import { fileOf, run, runInDeno, suiteInDeno, suiteInNode } from "../http/kv_clients.ts";
 
 const KILLS = 3;
 const SECONDS_BETWEEN_KILLS = 2;

@@ -5,8 +5,8 @@
  * @module
  */
 import { assertEquals, assertGreater } from "@std/assert";
-import { HistoryRecorder } from "../../src/sim/history.ts";
-import { checkLinearizability, describeViolation } from "../../src/sim/linearizability.ts";
+import { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
+import { checkLinearizability, describeViolation } from "../../src/sim/linearizability/linearizability.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
-import { processIo } from "../../src/cli/io.ts";
+import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { teachAppending } from "../kv/later_command.ts";

@@ -6,7 +6,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { makeNpmPackage } from "../../tools/npm_package.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";

@@ -7,7 +7,7 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { nameOf } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";

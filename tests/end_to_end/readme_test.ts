@@ -7,7 +7,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = new URL("../../", import.meta.url);

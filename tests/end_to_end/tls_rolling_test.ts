@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { selfCommandOf } from "../../bench/self_command.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
-import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient, type ExplainResponse, type TlsOptions } from "../../src/client/mod.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { testOnLoopback } from "../node/loopback.ts";

@@ -1,9 +1,9 @@
 /** docs/tour.md, typed line by line on three real nodes. */
 import { assertEquals } from "@std/assert";
-import { STORE_COMMANDS } from "../../src/cli/store_commands.ts";
+import { STORE_COMMANDS } from "../../src/cli/commands/client/store_commands.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
-import { LocalCluster } from "../../src/cli/local_cluster.ts";
+import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { tidyTest } from "../tidy/source_files.ts";
 
 const TOUR = new URL("../../docs/tour.md", import.meta.url);

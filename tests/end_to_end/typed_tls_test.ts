@@ -4,8 +4,8 @@
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { TlsFiles } from "../../bench/tls_files.ts";
-import { clusterToml } from "../../src/cli/local_cluster.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 

@@ -1,8 +1,8 @@
 /** How a node ends after an error that nobody caught. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch } from "@std/assert";
-import { clusterToml } from "../../src/cli/local_cluster.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { draftyCommand } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";

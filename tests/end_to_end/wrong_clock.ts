@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { processIo } from "../../src/cli/io.ts";
+import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 
 const HOUR_MS = 3_600_000;

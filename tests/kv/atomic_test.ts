@@ -9,14 +9,14 @@ import {
   type Range,
   versionstampOf,
 } from "../../packraft/mod.ts";
-import { PAUSE } from "../../src/machine/mod.ts";
+import { PAUSE } from "../../src/state_machine/mod.ts";
 import { encodeU64, encodeV8Number } from "../../src/encodings/mod.ts";
 import { KeyValueMachine, textOfCommand } from "../../src/kv/mod.ts";
-import { digestOf, type EntryPlace } from "../../src/machine/mod.ts";
+import { digestOf, type EntryPlace } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
-import { outcomeOf } from "../../src/sim/store_judge.ts";
-import { type Outcome, rangeOf, StoreModel, toldOf } from "../../src/sim/store_model.ts";
+import { outcomeOf } from "../../src/sim/checkers/store_checker.ts";
+import { type Outcome, rangeOf, StoreModel, toldOf } from "../../src/sim/checkers/store_model.ts";
 
 const SPACES = ["", "a", "b"];
 

@@ -5,7 +5,7 @@
  */
 import type { Entry } from "../../packraft/mod.ts";
 import { type Command, encodeCommand } from "../../src/kv/mod.ts";
-import type { WriteResult } from "../../src/machine/mod.ts";
+import type { WriteResult } from "../../src/state_machine/mod.ts";
 
 const encoder = new TextEncoder();
 

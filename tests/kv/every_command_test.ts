@@ -1,8 +1,8 @@
 /** A new command has to be added in several places. These tests name the ones that were forgotten. */
 import { assertEquals } from "@std/assert";
 import { ATOMIC, ByteReader, STORE_COMMANDS } from "../../packraft/mod.ts";
-import type { Identity } from "../../src/access/mod.ts";
-import { lackFor } from "../../src/access/request_rights.ts";
+import type { Identity } from "../../src/auth/mod.ts";
+import { lackFor } from "../../src/auth/authorization.ts";
 import { textOfCommand } from "../../src/kv/command_text.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { writeEachKind } from "../fixtures/contents.ts";
@@ -16,7 +16,7 @@ function namesWhere(isSo: (command: Uint8Array) => boolean): string[] {
   return [...SAMPLE_COMMANDS].filter(([, command]) => isSo(command)).map(([name]) => name);
 }
 
-Deno.test("a token may send each command for its own keys, and for no others (src/access/request_rights.ts)", () => {
+Deno.test("a token may send each command for its own keys, and for no others (src/auth/authorization.ts)", () => {
   const isRefusedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
     const session = { clientId: new Uint8Array(16), sequence: 1, answeredUpTo: 0 };
     return lackFor(
@@ -29,7 +29,7 @@ Deno.test("a token may send each command for its own keys, and for no others (sr
   const own = isRefusedFor([{ space: "", prefix: bytes("k") }, { space: "db", prefix: bytes("") }]);
   const other = isRefusedFor([{ space: "", prefix: bytes("z") }]);
   assertEquals(namesWhere(own), ["advanceVersion"]);
-  // Lease commands name no key. The store checks their owner (tests/access/ownership_test.ts).
+  // Lease commands name no key. The store checks their owner (tests/auth/ownership_test.ts).
   assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "endLease"]);
 });
 

@@ -8,9 +8,9 @@ import type { Atomic } from "../../packraft/mod.ts";
 import { encodeU64 } from "../../src/encodings/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { REMOVED_AT_ONCE } from "../../src/kv/state.ts";
-import { digestOf, type EntryPlace } from "../../src/machine/mod.ts";
-import { outcomeOf } from "../../src/sim/store_judge.ts";
-import { rangeOf, StoreModel, toldOf } from "../../src/sim/store_model.ts";
+import { digestOf, type EntryPlace } from "../../src/state_machine/mod.ts";
+import { outcomeOf } from "../../src/sim/checkers/store_checker.ts";
+import { rangeOf, StoreModel, toldOf } from "../../src/sim/checkers/store_model.ts";
 import { bytes } from "./commands.ts";
 import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
 

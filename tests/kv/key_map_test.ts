@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { keyHash } from "../../src/kv/key_index.ts";
+import { keyHash } from "../../src/kv/engine/key_index.ts";
 import { KeyMap } from "../../src/kv/key_map.ts";
 import { bytes } from "./commands.ts";
 

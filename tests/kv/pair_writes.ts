@@ -4,8 +4,8 @@
  * @module
  */
 import { ByteWriter, PAIR } from "../../packraft/mod.ts";
-import type { PairStore } from "../../src/kv/pair_store.ts";
-import { digestOf } from "../../src/machine/mod.ts";
+import type { PairStore } from "../../src/kv/engine/entry_store.ts";
+import { digestOf } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 
 export const NOW = { timeMs: 0, elapsedMs: 0, index: 0, cutoffs: [] };

@@ -1,7 +1,7 @@
 /** When the store reads: short answers at once, long ones only when they are taken, so that none waits in memory. */
 import { assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { digestOf } from "../../src/machine/mod.ts";
+import { digestOf } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 import { answersIn, atomic, mutation, questionOf, range } from "./store_commands.ts";
 

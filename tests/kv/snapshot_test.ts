@@ -3,7 +3,7 @@ import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert
 import fc from "../../tools/fast_check.ts";
 import { type Configuration, encodeMembership, type Entry, PackraftError } from "../../packraft/mod.ts";
 import { type Command, Store } from "../../src/kv/mod.ts";
-import { Sessions, type WriteResult } from "../../src/machine/mod.ts";
+import { Sessions, type WriteResult } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES, type RestorableState } from "../../src/storage/durable_storage.ts";
 import { bytes, entryOf, put, remove, toldOf } from "./commands.ts";
 

@@ -18,7 +18,7 @@ import {
   STORE_QUESTIONS,
   type TypeOf,
 } from "../../packraft/mod.ts";
-import { PAUSE } from "../../src/machine/mod.ts";
+import { PAUSE } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 
 type Commands = typeof STORE_COMMANDS;

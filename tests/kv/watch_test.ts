@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import { ByteReader, NEWS, type News, type Watch } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { digestOf, type Subscription } from "../../src/machine/mod.ts";
+import { digestOf, type Subscription } from "../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 import { answersIn, atomic, commandOf, mutation, questionOf, range } from "./store_commands.ts";
 

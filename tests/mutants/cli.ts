@@ -3,7 +3,7 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 export default [
   {
     name: "remove is an alias of delete",
-    file: "src/cli/store_commands.ts",
+    file: "src/cli/commands/client/store_commands.ts",
     find: '["del"]',
     replace: '["del", "remove"]',
     test: "tests/cli/suggestions_test.ts",
@@ -17,16 +17,16 @@ export default [
   },
   {
     name: "the guard misses descendants",
-    file: "src/cli/process_tree.ts",
+    file: "src/cli/commands/lock/process_tree.ts",
     find: "walk $children",
     replace: ":",
     test: "tests/cli/lock_wrapper_test.ts",
   },
   {
     name: "a snapshot with an oversized result cannot be restored",
-    file: "src/machine/snapshot_pages.ts",
+    file: "src/state_machine/snapshot_pages.ts",
     find: "OVERSIZED_RESULT.length",
     replace: "MAX_RESULT_BYTES",
-    test: "tests/machine/replicated_state_test.ts",
+    test: "tests/state_machine/replicated_state_test.ts",
   },
 ] satisfies SourceMutant[];

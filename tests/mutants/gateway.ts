@@ -1,26 +1,26 @@
 /** Bugs that make KV Connect reads or watches stale. */
 import type { SourceMutant } from "../../tools/source_mutants.ts";
 
-const test = "tests/gateways/freshness_test.ts";
+const test = "tests/http/freshness_test.ts";
 
 export default [
   {
     name: "reads skip the read index",
-    file: "src/gateways/kv_connect/cluster_store.ts",
+    file: "src/http/kv_connect/cluster_store.ts",
     find: "read(read, { timeoutMs })",
     replace: "read(read, { timeoutMs, isStale: true })",
     test,
   },
   {
     name: "lists skip the read index",
-    file: "src/gateways/kv_connect/cluster_store.ts",
+    file: "src/http/kv_connect/cluster_store.ts",
     find: "read(read, { timeoutMs })",
     replace: "read(read, { timeoutMs, isStale: queue === this.#lists })",
     test,
   },
   {
     name: "a read reuses an identical read in flight",
-    file: "src/gateways/kv_connect/cluster_store.ts",
+    file: "src/http/kv_connect/cluster_store.ts",
     find: "return this.#reads.run(() => this.#joinedReads.read(read));",
     replace:
       "const id = JSON.stringify(read); return this[id] ??= this.#reads.run(() => this.#joinedReads.read(read)).finally(() => delete this[id]);",
@@ -28,77 +28,77 @@ export default [
   },
   {
     name: "reads of different databases are merged",
-    file: "src/gateways/kv_connect/joined_reads.ts",
+    file: "src/http/kv_connect/coalesced_reads.ts",
     find: "isFull || space !== one.read.space",
     replace: "isFull",
     test,
   },
   {
     name: "merged reads all get the first result",
-    file: "src/gateways/kv_connect/joined_reads.ts",
+    file: "src/http/kv_connect/coalesced_reads.ts",
     find: "at += read",
     replace: "at + read",
     test,
   },
   {
     name: "a new watcher reuses a read in flight",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: "this.#reading = undefined;\n    this.#watchers.add",
     replace: "this.#watchers.add",
     test,
   },
   {
     name: "a change does not invalidate the read in flight",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: "this.#reading = undefined;\n        this.#tellAll",
     replace: "this.#tellAll",
     test,
   },
   {
     name: "a watch reads before it has subscribed",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: "await changes.next();",
     replace: "changes.next().catch(() => {});",
     test,
   },
   {
     name: "a watch stays open after losing its subscription",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: "this.#over.abort();\n    this.#tellAll();",
     replace: "",
     test,
   },
   {
     name: "frames are compared by their highest version",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: 'pairs.map((pair) => pair?.version ?? 0).join(" ")',
     replace: "`${Math.max(...pairs.map((pair) => pair?.version ?? 0))}`",
     test,
   },
   {
     name: "one watcher's cancellation ends the shared watch",
-    file: "src/gateways/kv_connect/shared_watch.ts",
+    file: "src/http/kv_connect/shared_watch.ts",
     find: "if (this.#watchers.size === 0) ",
     replace: "",
     test,
   },
   {
     name: "a change during a read counts as delivered",
-    file: "src/gateways/kv_connect/watches.ts",
+    file: "src/http/kv_connect/watches.ts",
     find: "this.#versions = versions;",
     replace: "this.#versions = versions; this.#changeCount = this.#shared.changeCount;",
     test,
   },
   {
     name: "watches are shared across databases",
-    file: "src/gateways/kv_connect/watches.ts",
+    file: "src/http/kv_connect/watches.ts",
     find: "[space, ...keys",
     replace: "[...keys",
     test,
   },
   {
     name: "watches are shared across key orders",
-    file: "src/gateways/kv_connect/watches.ts",
+    file: "src/http/kv_connect/watches.ts",
     find: "key.toHex())]",
     replace: "key.toHex()).sort()]",
     test,

@@ -3,7 +3,7 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 
 export default [{
   name: "rotation-not-announced",
-  file: "src/storage/write_ahead_log.ts",
+  file: "src/storage/wal/write_ahead_log.ts",
   find: "this.#noteTails(hardStateCrc, true);",
   replace: "",
   test: "tests/storage/restore_detection_test.ts",
@@ -27,8 +27,8 @@ export default [{
   test: "tests/storage/restore_detection_test.ts",
 }, {
   name: "voter-fenced-without-quorum",
-  file: "src/raft/new_lives.ts",
+  file: "src/raft/rejoin/rejoin_requests.ts",
   find: "leader.reads.round + 1",
   replace: "0",
-  test: "tests/raft/lives_test.ts",
+  test: "tests/raft/rejoin/incarnations_test.ts",
 }] satisfies SourceMutant[];

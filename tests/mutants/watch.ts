@@ -4,24 +4,24 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 export default [
   {
     name: "watch-backlog-not-retained",
-    file: "src/kv/change_log.ts",
+    file: "src/kv/watch/change_log.ts",
     find: "if (mayRetain &&",
     replace: "if (false &&",
     test: "tests/kv/watch_test.ts",
   },
   {
     name: "watch-backlog-unbounded",
-    file: "src/kv/change_log.ts",
+    file: "src/kv/watch/change_log.ts",
     find: "<= hardLimitBytes",
     replace: "<= Infinity",
     test: "tests/kv/watch_test.ts",
   },
   {
     name: "watch-no-handover",
-    file: "src/replica/requests.ts",
+    file: "src/replica/requests/requests.ts",
     find: "stream.wake()",
     replace: "stream",
-    test: "tests/replica/watchers_test.ts",
+    test: "tests/replica/requests/watchers_test.ts",
   },
   {
     name: "watch-write-overtakes-start",
@@ -49,11 +49,11 @@ export default [
     file: "src/client/store/watch.ts",
     find: "this.#resumeVersion ??",
     replace: "",
-    test: "tests/client/watch_test.ts",
+    test: "tests/client/store/watch_test.ts",
   },
   {
     name: "watch-start-delays-renewals",
-    file: "src/client/writes.ts",
+    file: "src/client/session/writes.ts",
     find: " && !this.isUrgent",
     replace: "",
     test: "tests/client/watch_lifecycle_test.ts",

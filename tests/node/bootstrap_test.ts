@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseClusterConfig, startNode } from "../../node.ts";
 import { ClientError, DraftyClient } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { HOST, testOnLoopback } from "./loopback.ts";
 
 testOnLoopback("clients of a new cluster learn that it is waiting for its last member", async () => {

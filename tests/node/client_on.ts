@@ -1,7 +1,7 @@
-import { OWN_PROCESS } from "../../src/access/mod.ts";
-import { ClientConnection, type SharedWriting } from "../../src/node/client_connection.ts";
+import { OWN_PROCESS } from "../../src/auth/mod.ts";
+import { ClientConnection, type SharedWriting } from "../../src/node/clients/client_connection.ts";
 import { PLATFORM } from "./loopback.ts";
-import { SocketStream } from "../../src/platform/deno/socket_stream.ts";
+import { SocketStream } from "../../src/platform/deno/net/socket_stream.ts";
 
 /** The answering side of a connection, as the listener has it; nothing is read from it. */
 export function clientOn(connection: Deno.TcpConn, shared: SharedWriting): ClientConnection {

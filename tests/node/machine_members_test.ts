@@ -10,16 +10,16 @@ import {
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { type ServingOptions, startNode } from "../../src/gateways/mod.ts";
+import { type ServingOptions, startNode } from "../../src/server/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
-import { withAnotherMachine } from "../../src/node/node_end.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { committedUidOf } from "../../src/storage/directory_survey.ts";
+import { withAnotherMachine } from "../../src/node/lifecycle/fatal_errors.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { committedUidOf } from "../../src/storage/directory_scan.ts";
 import { IdentityError } from "../../src/storage/errors.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { run as runPatiently } from "../cli/patient_capture.ts";
-import { HttpCluster } from "../gateways/http_node.ts";
+import { HttpCluster } from "../http/http_node.ts";
 import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
 
 const decoder = new TextDecoder();

@@ -11,11 +11,11 @@ import {
   startNode,
 } from "../../node.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
-import { ReplicatedState } from "../../src/machine/mod.ts";
+import { ReplicatedState } from "../../src/state_machine/mod.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { readSurvivor, writeNewBeginning } from "../../src/replica/sole_survivor.ts";
+import { readSurvivor, writeNewBeginning } from "../../src/replica/force_new_cluster.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
 

@@ -2,10 +2,10 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { DraftyClient, OutcomeUnknownError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { startNode } from "../../src/platform/deno/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { startNode } from "../../src/server/start.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
-import { MachineError, type StateMachine } from "../../src/machine/mod.ts";
+import { MachineError, type StateMachine } from "../../src/state_machine/mod.ts";
 import { run } from "../cli/patient_capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
 

@@ -1,8 +1,8 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { type ClientRequest, type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
-import { startNode } from "../../src/platform/deno/mod.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { startNode } from "../../src/server/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until, untilLeads } from "./loopback.ts";
 

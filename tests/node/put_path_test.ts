@@ -5,8 +5,8 @@ import { Session } from "node:inspector";
 import { assert, assertEquals } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode } from "../../src/platform/deno/starting.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { startNode } from "../../src/server/start.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 
 const ROOT = new URL("../../", import.meta.url);

@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { DraftyClient } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/free_ports.ts";
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { build } from "../../tools/build.ts";
 import { PERMISSIONS, VARIABLES } from "../../tools/permissions.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
@@ -80,7 +80,7 @@ async function logOfService(flags: string, { isLinked = false } = {}): Promise<s
 
 testOnProcesses("a node gives up what it does not need", async () => {
   const program = `
-    import { giveUpPermissions } from "${new URL("src/cli/node_permissions.ts", ROOT)}";
+    import { giveUpPermissions } from "${new URL("src/cli/commands/serve/node_permissions.ts", ROOT)}";
     giveUpPermissions({ hasConsole: false });
     const names = ["run", "ffi", "env", "import", "net", "read", "write"];
     console.log(names.filter((name) => Deno.permissions.querySync({ name }).state === "granted").join());`;

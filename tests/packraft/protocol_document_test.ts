@@ -38,7 +38,7 @@ import {
   VOTE_REPORT,
   WATCH,
 } from "../../packraft/mod.ts";
-import { LoggedCommand, MAX_CLIENTS, MAX_RESULTS_PER_CLIENT } from "../../src/machine/mod.ts";
+import { LoggedCommand, MAX_CLIENTS, MAX_RESULTS_PER_CLIENT } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import ERRORS_SOURCE from "../../packraft/errors.ts" with { type: "text" };
 import { DOCUMENT, rowsOf, SECTIONS } from "./protocol_document.ts";

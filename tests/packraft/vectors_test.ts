@@ -10,7 +10,7 @@ import {
   type Shape,
 } from "../../packraft/mod.ts";
 import { decodeCommand, encodeCommand } from "../../src/kv/mod.ts";
-import { PageCheck } from "../../src/storage/page_check.ts";
+import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
 import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "./vectors.ts";
 
 const ERROR_CODES = [

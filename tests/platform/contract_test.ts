@@ -5,10 +5,10 @@
  */
 import { assert, assertEquals, assertGreaterOrEqual, assertThrows } from "@std/assert";
 import type { ByteStream, Platform, Port, StreamUser } from "../../src/node/platform.ts";
-import { AcceptingPort } from "../../src/platform/deno/accepting_port.ts";
+import { AcceptingPort } from "../../src/platform/deno/net/accepting_port.ts";
 import { DenoPlatform } from "../../src/platform/deno/deno_platform.ts";
-import type { TlsIdentity } from "../../src/platform/deno/tls.ts";
-import { TlsPort } from "../../src/platform/deno/tls_port.ts";
+import type { TlsIdentity } from "../../src/platform/deno/tls/tls.ts";
+import { TlsPort } from "../../src/platform/deno/tls/tls_port.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
 import { LocalClock } from "../../src/platform/virtual/local_clock.ts";

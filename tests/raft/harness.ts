@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { ADDRESS_BOOK, isHeardAt } from "../../src/addresses/mod.ts";
+import { ADDRESS_BOOK, isHeardAt } from "../../src/config/addresses/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import {

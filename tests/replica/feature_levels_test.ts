@@ -1,7 +1,7 @@
 /** A command that some member would not understand is refused until all of them do. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponse, encodeMembership } from "../../packraft/mod.ts";
-import { ReplicatedState, type StateMachine } from "../../src/machine/mod.ts";
+import { ReplicatedState, type StateMachine } from "../../src/state_machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";

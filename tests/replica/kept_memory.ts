@@ -11,8 +11,8 @@
 import { ByteWriter, KEY } from "../../packraft/mod.ts";
 import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { digestOf, Sessions } from "../../src/machine/mod.ts";
-import { answersTo } from "../../src/replica/query_answers.ts";
+import { digestOf, Sessions } from "../../src/state_machine/mod.ts";
+import { answersTo } from "../../src/replica/requests/query_responses.ts";
 import { bytes, clientId } from "../kv/commands.ts";
 import { atomic, mutation, questionOf, range } from "../kv/store_commands.ts";
 

@@ -1,8 +1,8 @@
 /** Commands and questions in bytes, as a replica takes them: here for the key-value store, which is a machine like others. */
 import { assert, assertEquals } from "@std/assert";
 import type { ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
-import { OpaqueState } from "../../src/machine/mod.ts";
-import { answersTo } from "../../src/replica/query_answers.ts";
+import { OpaqueState } from "../../src/state_machine/mod.ts";
+import { answersTo } from "../../src/replica/requests/query_responses.ts";
 import { Fixture } from "./fixture.ts";
 
 const encoder = new TextEncoder();

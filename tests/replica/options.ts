@@ -4,7 +4,7 @@
  * @module
  */
 export { appendRequest } from "../raft/messages.ts";
-import { ADDRESS_BOOK } from "../../src/addresses/mod.ts";
+import { ADDRESS_BOOK } from "../../src/config/addresses/mod.ts";
 import {
   type AppendEntriesResponse,
   type Configuration,

@@ -3,7 +3,7 @@
  */
 import type { Mutant } from "../../src/sim/mutant.ts";
 import { type RunOptions, type RunResult, runSeed } from "../../src/sim/run.ts";
-import { shrink } from "../../src/sim/shrink.ts";
+import { shrink } from "../../src/sim/report/shrink.ts";
 
 /** Off by one: one node less than a majority commits. */
 export const SMALL_QUORUM: Mutant = {

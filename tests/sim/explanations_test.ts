@@ -5,10 +5,10 @@
  * @module
  */
 import { assert, assertGreater } from "@std/assert";
-import type { ClusterReports, NodeReport } from "../../src/explanation/cluster_reports.ts";
-import { explainCluster, explainNode } from "../../src/explanation/explanation.ts";
-import { planOf } from "../../src/sim/actions.ts";
-import { addressAt } from "../../src/sim/beginnings.ts";
+import type { ClusterReports, NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
+import { explainCluster, explainNode } from "../../src/diagnostics/explain/explanation.ts";
+import { planOf } from "../../src/sim/faults/actions.ts";
+import { addressAt } from "../../src/sim/bootstrap.ts";
 import { settingsOf } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
 

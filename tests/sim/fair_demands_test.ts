@@ -6,11 +6,11 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { Random } from "../../src/platform/virtual/random.ts";
-import { addressAt } from "../../src/sim/beginnings.ts";
+import { addressAt } from "../../src/sim/bootstrap.ts";
 import { livenessPhase } from "../../src/sim/run.ts";
-import { SETTINGS } from "../../src/sim/scenario.ts";
+import { SETTINGS } from "../../src/sim/dsl/scenario.ts";
 import type { Settings } from "../../src/sim/settings.ts";
-import { Stage } from "../../src/sim/stage.ts";
+import { Stage } from "../../src/sim/dsl/context.ts";
 import { World } from "../../src/sim/world.ts";
 
 /** The world of a scenario, whose settings are not drawn, and the steps in it. */

@@ -1,4 +1,4 @@
-import type { Operation } from "../../src/sim/history.ts";
+import type { Operation } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 
 type Place = { readonly client?: number; readonly key?: string };

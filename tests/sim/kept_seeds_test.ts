@@ -9,7 +9,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
-import { stormOf } from "../../src/sim/storm.ts";
+import { stormOf } from "../../src/sim/faults/storm.ts";
 
 const KEPT_SEEDS: Readonly<Record<number, string>> = {
   511996866: "a member registered again starts before that is committed, and ends as one that was removed",

@@ -1,7 +1,7 @@
 /** The client library in simulated worlds: what it retries, follows and claims is judged like everything else there. */
 import { assert, assertEquals } from "@std/assert";
 import type { SettingsOverride } from "../../src/sim/settings.ts";
-import { runWithLibrary } from "../../src/sim/library_run.ts";
+import { runWithLibrary } from "../../src/sim/workload/library_run.ts";
 
 /** Enough for some calls to end without anybody knowing whether they were done. */
 const SEEDS = { from: 6, upTo: 13 };

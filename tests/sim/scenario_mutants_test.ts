@@ -1,7 +1,7 @@
 /** Each scenario that is about a bug fails when that bug is put back. */
 import { assert, assertNotEquals } from "@std/assert";
 import type { Mutant } from "../../src/sim/mutant.ts";
-import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
+import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
 import { mutantNamed } from "../../src/sim/mutants/mod.ts";
 import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";

@@ -5,10 +5,10 @@
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
-import { INVARIANTS } from "../../src/sim/invariants.ts";
-import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
+import { INVARIANTS } from "../../src/sim/checkers/invariants.ts";
+import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
-import { scenario, type ScenarioResult } from "../../src/sim/scenario.ts";
+import { scenario, type ScenarioResult } from "../../src/sim/dsl/scenario.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 
 /** The scenarios of which every list of Raft's failures should have one. */

@@ -2,12 +2,12 @@
  * `drafty sim` as people and programs call it.
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { ClosedPipe } from "../../src/cli/io.ts";
+import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { EXHIBITS } from "../../src/sim/mutants/exhibits.ts";
+import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { titleOf } from "../../src/sim/story.ts";
+import { titleOf } from "../../src/sim/report/report.ts";
 import { assertSpelling, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
 
 const writing = await permitted("write", "read");

@@ -2,7 +2,7 @@
  * `drafty sim --jobs` as a process that has others.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { processTree } from "../../src/cli/process_tree.ts";
+import { processTree } from "../../src/cli/commands/lock/process_tree.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted, run } from "../cli/capture.ts";
 import { until } from "../node/loopback.ts";

@@ -9,7 +9,7 @@ import { Store } from "../../src/kv/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { judgeHistory } from "../../src/sim/run.ts";
 import { settingsOf } from "../../src/sim/settings.ts";
-import { Violation } from "../../src/sim/violation.ts";
+import { Violation } from "../../src/sim/checkers/violation.ts";
 import { World } from "../../src/sim/world.ts";
 import { bytes } from "../kv/commands.ts";
 import { APPENDED_KEY, appending, teachAppending } from "../kv/later_command.ts";

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert
 import type { Settings } from "../../src/sim/settings.ts";
 import { NO_FAULTS, settingsOf } from "../../src/sim/settings.ts";
 import { CALM_NETWORK } from "../../src/platform/virtual/network.ts";
-import { letterWatch } from "../../src/sim/letter_box.ts";
+import { letterWatch } from "../../src/sim/dsl/message_interceptor.ts";
 import { World } from "../../src/sim/world.ts";
 
 function newWorld(override: Partial<Settings> = {}, seed = 1): World {

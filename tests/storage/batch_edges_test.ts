@@ -1,4 +1,4 @@
-/** Batches about as long as the log's buffer is at first, and as it may stay (src/storage/write_ahead_log.ts). */
+/** Batches about as long as the log's buffer is at first, and as it may stay (src/storage/wal/write_ahead_log.ts). */
 import { assertEquals } from "@std/assert";
 import {
   after,

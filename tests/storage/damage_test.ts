@@ -4,8 +4,8 @@ import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { CorruptLogError, describeDamage, StorageError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { decodeLockText, encodeLockText } from "../../src/storage/lock_file.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
-import { snapshotName } from "../../src/storage/snapshot_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
+import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
   after,
   appendAndSync,

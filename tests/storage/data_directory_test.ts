@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertThrows } from "@std/assert";
-import { copyDirectory, putBack, saveDirectory } from "../../src/sim/disk_copies.ts";
-import { crc32 } from "../../packraft/crc32.ts";
+import { copyDirectory, putBack, saveDirectory } from "../../src/sim/faults/disk_copies.ts";
+import { crc32 } from "../../packraft/bytes/crc32.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { adoptDirectory } from "../../src/storage/adoption.ts";
@@ -9,8 +9,8 @@ import { DataDirectoryError, IdentityError, StorageError, StorageIoError } from 
 import { FORMAT_VERSION } from "../../src/storage/file_header.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { decodeLockText } from "../../src/storage/lock_file.ts";
-import { encodeSegmentHeader, segmentName } from "../../src/storage/segment_format.ts";
-import { snapshotName } from "../../src/storage/snapshot_format.ts";
+import { encodeSegmentHeader, segmentName } from "../../src/storage/wal/segment_format.ts";
+import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
   after,
   appendAndSync,

@@ -1,11 +1,11 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { copyDirectory } from "../../src/sim/disk_copies.ts";
+import { copyDirectory } from "../../src/sim/faults/disk_copies.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import { DataDirectoryError, IdentityError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
-import { snapshotName } from "../../src/storage/snapshot_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
+import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
   after,
   appendAndSync,

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { ByteWriter } from "../../packraft/byte_writer.ts";
+import { ByteWriter } from "../../packraft/bytes/byte_writer.ts";
 import type { Entry, HardState, LogPosition, Persist } from "../../src/raft/types.ts";
 import { SimDisk, type SimDiskOptions } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory, type OpenOptions } from "../../src/storage/data_directory.ts";
 import type { RestorableState, SnapshotInfo } from "../../src/storage/durable_storage.ts";
 import type { FileOwner } from "../../src/storage/file_header.ts";
 import type { FileSystem } from "../../src/storage/file_system.ts";
-import { RecordFormat } from "../../src/storage/log_format.ts";
-import { encodeSegmentHeader, type SegmentHeader } from "../../src/storage/segment_format.ts";
+import { RecordFormat } from "../../src/storage/wal/log_format.ts";
+import { encodeSegmentHeader, type SegmentHeader } from "../../src/storage/wal/segment_format.ts";
 
 export const DIRECTORY_ID = Uint8Array.from({ length: 16 }, (_, i) => 0x91 + 7 * i);
 export const IDENTITY = { clusterId: "test-cluster", node: 2 };

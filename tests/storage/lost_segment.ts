@@ -3,7 +3,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { adoptDirectory } from "../../src/storage/adoption.ts";
 import type { FileSystem } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { appendAndSync, entry, IDENTITY, open, persist } from "./log_fixture.ts";
 
 /** Writes three segments, and removes the last one after `stop`. */

@@ -5,8 +5,8 @@ import { StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { LockNotes } from "../../src/storage/lock_file.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
-import { snapshotName } from "../../src/storage/snapshot_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
+import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
 

@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { putBack, saveDirectory } from "../../src/sim/disk_copies.ts";
+import { putBack, saveDirectory } from "../../src/sim/faults/disk_copies.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
-import { segmentName } from "../../src/storage/segment_format.ts";
+import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { appendAndSync, Crash, entry, makeDisk, open, persist } from "./log_fixture.ts";
 
 const VOTE = { currentTerm: 3, votedFor: 1 };

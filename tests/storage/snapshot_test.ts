@@ -4,9 +4,9 @@ import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import { BadSnapshotError, StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
-import { PageCheck } from "../../src/storage/page_check.ts";
-import { snapshotName } from "../../src/storage/snapshot_format.ts";
-import { readPages, SnapshotDamage } from "../../src/storage/snapshot_reader.ts";
+import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
+import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
+import { readPages, SnapshotDamage } from "../../src/storage/snapshot/snapshot_reader.ts";
 import {
   after,
   appendAndSync,

@@ -31,7 +31,7 @@ function* walk(folder: string): Generator<string> {
   }
 }
 
-/** `src/raft` of `src/raft/log.ts`, `packraft` of `packraft/frame.ts`. */
+/** `src/raft` of `src/raft/log/log.ts`, `packraft` of `packraft/frame.ts`. */
 export function layerOf(path: string): string {
   return path.startsWith("src/") ? path.split("/").slice(0, 2).join("/") : path.split("/")[0] ?? "";
 }

@@ -18,89 +18,96 @@ import {
 /** What each folder may import of ours, besides itself. Downwards only. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "packraft": [],
-  "src/raft": ["packraft"],
-  "src/machine": ["packraft"],
-  "src/encodings": ["packraft"],
-  "src/kv": ["packraft", "src/encodings", "src/machine"],
-  "src/testing": ["packraft", "src/machine"],
-  "src/addresses": ["src/raft"],
-  "src/storage": ["packraft", "src/raft"],
-  "src/replica": ["packraft", "src/addresses", "src/raft", "src/machine", "src/storage"],
-  "src/console": ["packraft", "src/raft", "src/machine", "src/kv", "src/replica"],
-  "src/metrics": ["packraft", "src/raft", "src/storage", "src/replica", "src/console"],
-  "src/config": ["packraft", "src/addresses"],
-  "src/access": ["packraft", "src/encodings", "src/config"],
-  "src/client": ["packraft", "src/encodings"],
-  "src/gateways": [
-    "packraft",
-    "src/encodings",
-    "src/access",
-    "src/config",
-    "src/client",
-    "src/explanation",
-    "src/metrics",
-    "src/picture",
-    "src/platform",
-    "src/node",
-  ],
   "src/version.ts": [],
+  "src/raft": ["packraft"],
+  "src/state_machine": ["packraft"],
+  "src/encodings": ["packraft"],
+  "src/kv": ["packraft", "src/encodings", "src/state_machine"],
+  "src/storage": ["packraft", "src/raft"],
+  "src/config": ["packraft", "src/raft"],
+  "src/auth": ["packraft", "src/encodings", "src/config"],
+  "src/replica": ["packraft", "src/config", "src/raft", "src/state_machine", "src/storage"],
+  "src/observability": ["packraft", "src/raft", "src/state_machine", "src/kv", "src/storage", "src/replica"],
+  "src/node": [
+    "packraft",
+    "src/raft",
+    "src/state_machine",
+    "src/kv",
+    "src/storage",
+    "src/replica",
+    "src/observability",
+    "src/config",
+    "src/auth",
+  ],
   "src/platform": [
     "packraft",
-    "src/access",
+    "src/auth",
     "src/config",
     "src/raft",
     "src/storage",
     "src/replica",
-    "src/metrics",
+    "src/observability",
     "src/node",
     "src/version.ts",
   ],
-  "src/node": [
+  "src/client": ["packraft", "src/encodings"],
+  "src/diagnostics": ["packraft", "src/client"],
+  "src/http": [
     "packraft",
-    "src/addresses",
+    "src/encodings",
+    "src/auth",
+    "src/config",
+    "src/client",
+    "src/diagnostics",
+    "src/observability",
+    "src/platform",
+    "src/node",
+  ],
+  "src/server": [
+    "packraft",
+    "src/auth",
+    "src/config",
     "src/raft",
-    "src/machine",
-    "src/kv",
     "src/storage",
     "src/replica",
-    "src/console",
-    "src/metrics",
-    "src/config",
-    "src/access",
+    "src/client",
+    "src/diagnostics",
+    "src/observability",
+    "src/node",
+    "src/platform",
+    "src/http",
+    "src/version.ts",
   ],
   "src/sim": [
-    "src/client",
     "packraft",
+    "src/client",
     "src/raft",
-    "src/machine",
+    "src/state_machine",
     "src/kv",
     "src/storage",
     "src/replica",
+    "src/observability",
     "src/config",
     "src/node",
     "src/platform",
   ],
-  "src/explanation": ["packraft", "src/client"],
-  "src/picture": ["packraft", "src/client", "src/explanation"],
-  "src/bench": ["packraft", "src/client"],
   "src/cli": [
     "packraft",
     "src/encodings",
-    "src/machine",
+    "src/state_machine",
     "src/kv",
     "src/storage",
     "src/replica",
-    "src/console",
+    "src/observability",
     "src/config",
-    "src/access",
+    "src/auth",
     "src/client",
-    "src/explanation",
-    "src/picture",
+    "src/diagnostics",
     "src/node",
-    "src/gateways",
+    "src/http",
+    "src/server",
     "src/platform",
     "src/sim",
-    "src/bench",
     "src/version.ts",
   ],
 };
@@ -114,12 +121,11 @@ const BANS: readonly {
   {
     folders: [
       "src/raft",
-      "src/machine",
+      "src/state_machine",
       "src/kv",
       "src/replica",
-      "src/console",
-      "src/access",
-      "src/metrics",
+      "src/observability",
+      "src/auth",
       "src/node",
       "src/sim",
       "packraft",
@@ -132,12 +138,11 @@ const BANS: readonly {
   {
     folders: [
       "src/raft",
-      "src/machine",
+      "src/state_machine",
       "src/kv",
       "src/replica",
-      "src/console",
-      "src/access",
-      "src/metrics",
+      "src/observability",
+      "src/auth",
       "src/node",
       "packraft",
       "src/storage",
@@ -148,12 +153,11 @@ const BANS: readonly {
   {
     folders: [
       "src/raft",
-      "src/machine",
+      "src/state_machine",
       "src/kv",
       "src/replica",
-      "src/console",
-      "src/access",
-      "src/metrics",
+      "src/observability",
+      "src/auth",
       "src/node",
       "packraft",
       "src/storage",
@@ -164,7 +168,7 @@ const BANS: readonly {
   {
     folders: ["src/raft"],
     pattern: /\b(host|port|peerPort|clientPort|endpoints)\b/,
-    why: "consensus carries addresses and does not read them (src/addresses does)",
+    why: "consensus carries addresses and does not read them (src/config/addresses does)",
   },
   {
     folders: ["src/cli", "src/config", "src/sim"],
@@ -198,6 +202,10 @@ const BANS: readonly {
 /** Places where a banned word is right. */
 const EXCEPTIONS: readonly { readonly path: string; readonly pattern: RegExp }[] = [
   { path: "tests/tidy/tidy_test.ts", pattern: /./ },
+  // It replaces the clock and the random source, to detect state machines that use them.
+  { path: "src/state_machine/conformance/altered_environment.ts", pattern: /Date|performance|Math\.random/ },
+  // It measures a raw loopback round trip.
+  { path: "src/cli/commands/bench/load/limits.ts", pattern: /Deno\.(connect|listen)/ },
 ];
 
 const RAFT_TYPE_ONLY = /^import type |^export type |^export \* from "\.\//;
@@ -245,9 +253,11 @@ tidyTest("nothing banned is said", () => {
   const wrong: string[] = [];
   for (const { folders, pattern, why } of BANS) {
     for (const file of sourceFiles(folders)) {
-      if (EXCEPTIONS.some((exception) => exception.path === file.path)) continue;
+      const allowed = EXCEPTIONS.find(({ path }) => path === file.path)?.pattern;
       for (const [i, line] of withoutComments(file.text).split("\n").entries()) {
-        if (pattern.test(line)) wrong.push(`${file.path}:${i + 1}: ${line.trim()} (${why})`);
+        if (pattern.test(line) && !allowed?.test(line)) {
+          wrong.push(`${file.path}:${i + 1}: ${line.trim()} (${why})`);
+        }
       }
     }
   }
@@ -289,13 +299,13 @@ tidyTest(
     );
     assertEquals(wrong.sort(), [
       "packraft/drafty_error.ts: DraftyError", // it is what the others extend
-      "src/cli/io.ts: ClosedPipe", // it ends a command without a word
-      "src/client/node_socket.ts: HandshakeError",
-      "src/console/commands.ts: ConsoleError", // these are caught in their own layer
-      "src/gateways/kv_connect/store.ts: NotDoneError",
-      "src/gateways/kv_connect/store.ts: UnknownOutcomeError",
-      "src/gateways/page/visitor.ts: BadQuestion",
-      "src/storage/snapshot_reader.ts: SnapshotDamage",
+      "src/cli/terminal/io.ts: ClosedPipe", // it ends a command without a word
+      "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
+      "src/http/kv_connect/store.ts: NotDoneError",
+      "src/http/kv_connect/store.ts: UnknownOutcomeError",
+      "src/http/ui/user_client.ts: BadQuestion",
+      "src/observability/console/commands.ts: ConsoleError",
+      "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",
     ]);
   },
 );
@@ -331,15 +341,15 @@ tidyTest(
         visit(next);
       }
     };
-    for (const path of ["drafty.ts", "mod.ts", "src/testing/mod.ts"]) {
+    for (const path of ["drafty.ts", "mod.ts", "src/state_machine/conformance/mod.ts"]) {
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }
     const entryPoints = [
       "src/raft/mod.ts",
       "src/encodings/mod.ts",
-      "src/machine/mod.ts",
+      "src/state_machine/mod.ts",
       "src/kv/mod.ts",
-      "src/testing/mod.ts",
+      "src/state_machine/conformance/mod.ts",
       "src/replica/mod.ts",
     ];
     assertEquals([...files.keys()].filter((path) => !reached.has(path) && !entryPoints.includes(path)), []);

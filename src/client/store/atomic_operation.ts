@@ -19,7 +19,7 @@ import { describeType, type OptionSchema, validateOptions } from "../validation.
 import type { StoreCalls } from "./calls.ts";
 import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
 import { Lease } from "./lease.ts";
-import { refusedBy } from "./refusals.ts";
+import { refusedBy } from "./rejections.ts";
 
 /** How long a pair exists. By default for ever. */
 export interface Lifetime {

@@ -30,7 +30,7 @@ import {
 import type { DraftyClient } from "../client.ts";
 import { BadAnswerError, clientClosed, RequestError } from "../errors.ts";
 import type { CallOptions, MachineCallOptions } from "../options.ts";
-import type { ClientPlatform } from "../platform.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
 
 /** One page of a read. */
 export interface RangePage {

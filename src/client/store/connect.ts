@@ -6,8 +6,8 @@
 import { DraftyClient } from "../client.ts";
 import { RequestError } from "../errors.ts";
 import { CLIENT_OPTIONS, type DraftyClientOptions } from "../options.ts";
-import type { ServerAddress } from "../platform.ts";
-import { runtimePlatform } from "../runtimes.ts";
+import type { ServerAddress } from "../transport/platform.ts";
+import { runtimePlatform } from "../transport/runtimes.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
 import { StoreCalls } from "./calls.ts";
 import { DraftyStore } from "./store.ts";

@@ -9,7 +9,7 @@ import { LeaseLostError, RefusedError } from "../errors.ts";
 import { type CallOptions, checkWhole, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
-import { refusedBy } from "./refusals.ts";
+import { refusedBy } from "./rejections.ts";
 
 /** How long a lease lasts. */
 export interface LeaseOptions extends CallOptions {

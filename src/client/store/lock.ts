@@ -21,7 +21,7 @@ import {
 import { type CallOptions, checkedTimeout, kindOf } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
-import { compareBytes } from "../../../packraft/byte_order.ts";
+import { compareBytes } from "../../../packraft/bytes/byte_order.ts";
 import { nextKey } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import type { ClientPlatform } from "../platform.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
 
 /** Waits for `ms`, or until the signal is aborted. */
 export function pause(platform: ClientPlatform, ms: number, signal?: AbortSignal): Promise<void> {

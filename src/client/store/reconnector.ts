@@ -5,7 +5,7 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import type { ClientPlatform } from "../platform.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
 import { pause } from "./pause.ts";
 
 /** How a connection attempt ended. A rejection by a working node counts as "responded". */

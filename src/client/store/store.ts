@@ -26,7 +26,7 @@ import {
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
 import { type Holder, type Lock, LOCK_SPACE, type LockOptions, Locks } from "./lock.ts";
-import { refusedBy } from "./refusals.ts";
+import { refusedBy } from "./rejections.ts";
 import { afterVersionOf, ChangeWatch, NewsWalk, type WatchOptions } from "./watch.ts";
 
 const PUT_OPTIONS: OptionSchema<Lifetime & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { Traffic } from "../../metrics/mod.ts";
+import type { Traffic } from "../../observability/metrics/mod.ts";
 import type { Connecting, Platform } from "../../node/platform.ts";
-import { connectTo, type Open } from "./connecting.ts";
-import { DenoFileSystem } from "./deno_file_system.ts";
-import { HostNames, systemLookup } from "./host_names.ts";
-import { SteadyClock } from "./steady_clock.ts";
+import { connectTo, type Open } from "./net/connecting.ts";
+import { DenoFileSystem } from "./fs/deno_file_system.ts";
+import { HostNames, systemLookup } from "./net/host_names.ts";
+import { SteadyClock } from "./monotonic_clock.ts";
 import { after } from "./timers.ts";
 
 const SETTLED = Promise.resolve();

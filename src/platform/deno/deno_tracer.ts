@@ -4,7 +4,7 @@
  * @module
  */
 import type { TraceParent } from "../../../packraft/mod.ts";
-import type { Span, Tracer } from "../../metrics/mod.ts";
+import type { Span, Tracer } from "../../observability/metrics/mod.ts";
 
 /** The part that is used here of what all libraries for OpenTelemetry in JavaScript have. */
 interface DenoSpan {

@@ -7,7 +7,7 @@
  */
 import { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../../node/mod.ts";
 import { type LogFormat, logLine } from "./log_formats.ts";
-import { within } from "./time_limit.ts";
+import { within } from "./timeout.ts";
 
 const MAX_WAITING_LINES = 4_096;
 const STALLED_MS = 250;

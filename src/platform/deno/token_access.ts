@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { AccessPolicy, parseTokenFile } from "../../access/mod.ts";
+import { AccessPolicy, parseTokenFile } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { Log } from "../../node/mod.ts";
-import { followFiles, readPrivateText } from "./private_files.ts";
+import { followFiles, readPrivateText } from "./fs/private_files.ts";
 
 export interface FollowedAccess {
   readonly access: AccessPolicy;

@@ -5,7 +5,7 @@
  */
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { ByteStream, Proof, StreamUser } from "../../node/platform.ts";
-import { UnreadBytes } from "../../node/unread_bytes.ts";
+import { UnreadBytes } from "../../node/net/receive_buffer.ts";
 import type { Process } from "./process.ts";
 
 /** Memory for what was written: writers use their buffers again. */

@@ -4,11 +4,11 @@
  * @module
  */
 import { appendPacket, ByteWriter, type ClientRequest, type ClientResponse } from "../../../packraft/mod.ts";
-import { type Attempt, type Decision, RequestProgress } from "../../client/decisions.ts";
-import type { EventPlatform, EventStream } from "../../client/event_platform.ts";
-import type { ServerAddress } from "../../client/platform.ts";
+import { type Attempt, type Decision, RequestProgress } from "../../client/routing/retry_policy.ts";
+import type { EventPlatform, EventStream } from "../../client/transport/event_platform.ts";
+import type { ServerAddress } from "../../client/transport/platform.ts";
 import type { ClientHooks, Mutant } from "../mutant.ts";
-import { packetsIn } from "../questions.ts";
+import { packetsIn } from "../workload/raw_client.ts";
 import { withOther } from "./platforms.ts";
 
 /** A client that decides otherwise. `decide` gives the right decision for an attempt. */

@@ -7,7 +7,7 @@ import { FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import type { SettingsOverride } from "../settings.ts";
-import { BUSY_CLIENTS } from "./occasions.ts";
+import { BUSY_CLIENTS } from "./settings.ts";
 
 /** Members come and go while the network falls apart. */
 const CHURN: SettingsOverride = {

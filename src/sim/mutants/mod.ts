@@ -4,20 +4,20 @@
  * @module
  */
 import type { Mutant } from "../mutant.ts";
-import { AGE_MUTANTS } from "./ages.ts";
+import { AGE_MUTANTS } from "./staleness.ts";
 import { CLIENT_MUTANTS } from "./clients.ts";
-import { LEFTOVER_MUTANTS } from "./leftovers.ts";
-import { LIFE_MUTANTS } from "./lives.ts";
+import { LEFTOVER_MUTANTS } from "./stale_state.ts";
+import { LIFE_MUTANTS } from "./incarnations.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
 import { QUEUE_MUTANTS } from "./queues.ts";
 import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
 import { STATE_MUTANTS } from "./states.ts";
-import { STOP_MUTANTS } from "./stops.ts";
+import { STOP_MUTANTS } from "./shutdown.ts";
 import { STORAGE_MUTANTS } from "./storage.ts";
 import { STORE_MUTANTS } from "./store.ts";
 import { TIME_MUTANTS } from "./time.ts";
-import { TURN_MUTANTS } from "./turns.ts";
+import { TURN_MUTANTS } from "./event_loop.ts";
 import { VOTE_MUTANTS } from "./votes.ts";
 
 export const MUTANTS: readonly Mutant[] = [

@@ -12,9 +12,9 @@ import {
   Sessions,
   type SessionWrite,
   type WriteResult,
-} from "../../machine/mod.ts";
+} from "../../state_machine/mod.ts";
 import type { Mutant, MutantHooks } from "../mutant.ts";
-import { BUSY_CLIENTS } from "./occasions.ts";
+import { BUSY_CLIENTS } from "./settings.ts";
 
 /** Where the next buffer, block or turn begins. */
 const EDGE = 8;

@@ -6,7 +6,7 @@
 import type { Entry } from "../../../packraft/mod.ts";
 import { lastIndexAfter } from "../../raft/mod.ts";
 import type { Mutant } from "../mutant.ts";
-import { FIGURE_8 } from "./occasions.ts";
+import { FIGURE_8 } from "./settings.ts";
 
 const LAGGING = { partition: 20, kill: 20, powerCut: 20 } as const;
 

@@ -4,9 +4,9 @@
  * @module
  */
 import { Store } from "../../kv/mod.ts";
-import { type Done, type LoggedCommand, Sessions, type WriteResult } from "../../machine/mod.ts";
+import { type Done, type LoggedCommand, Sessions, type WriteResult } from "../../state_machine/mod.ts";
 import type { Mutant } from "../mutant.ts";
-import { BUSY_CLIENTS } from "./occasions.ts";
+import { BUSY_CLIENTS } from "./settings.ts";
 
 /** Remembers nobody: every retry is a new write. */
 class NoSessions extends Sessions {

@@ -5,7 +5,7 @@
  */
 import type { TimeStamp } from "../../../packraft/mod.ts";
 import { Store } from "../../kv/mod.ts";
-import type { LoggedTime } from "../../machine/mod.ts";
+import type { LoggedTime } from "../../state_machine/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
 class MonotonicWallClockStore extends Store {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Mutant } from "../mutant.ts";
-import { AMBUSHES } from "./occasions.ts";
+import { AMBUSHES } from "./settings.ts";
 
 export const VOTE_MUTANTS: readonly Mutant[] = [
   {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
+import { scenario } from "../dsl/scenario.ts";
 import { hasEntries } from "./filters.ts";
 
 export const DIRECTORY_SCENARIOS = [

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import { scenario } from "../scenario.ts";
+import { scenario } from "../dsl/scenario.ts";
 
 /** Whether an answer refuses a request for this reason. */
 function isRefusal(answer: ClientResponse | "refused" | undefined, code: string): boolean {

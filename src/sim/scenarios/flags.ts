@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { beginningOf } from "../beginnings.ts";
-import { scenario } from "../scenario.ts";
-import type { Stage } from "../stage.ts";
+import { beginningOf } from "../bootstrap.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { Stage } from "../dsl/context.ts";
 import { hasEntries } from "./filters.ts";
 
 /** Nodes 1 and 3 acknowledge a write that node 2 lacks. Then node 1 dies, and node 3 loses its disk and hears nobody. */

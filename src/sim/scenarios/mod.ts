@@ -1,10 +1,10 @@
 /**
- * All scenarios by name. How to write one is in `../scenario.ts`.
+ * All scenarios by name. How to write one is in `../dsl/scenario.ts`.
  *
  * @module
  */
-import type { Scenario } from "../scenario.ts";
-import { DEPARTURE_SCENARIOS } from "./departures.ts";
+import type { Scenario } from "../dsl/scenario.ts";
+import { DEPARTURE_SCENARIOS } from "./removals.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
 import { FLAG_SCENARIOS } from "./flags.ts";
@@ -13,22 +13,22 @@ import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
 import { NUMBER_SCENARIOS } from "./numbers.ts";
 import { CLIENT_SCENARIOS } from "./clients.ts";
-import { EXHIBIT_SCENARIOS } from "./exhibits.ts";
-import { PROGRAM_SCENARIOS } from "./programs.ts";
-import { QUESTION_SCENARIOS } from "./questions.ts";
+import { EXHIBIT_SCENARIOS } from "./known_bugs.ts";
+import { PROGRAM_SCENARIOS } from "./client_connections.ts";
+import { QUESTION_SCENARIOS } from "./stale_rejoins.ts";
 import { REPLICATION_SCENARIOS } from "./replication.ts";
 import { SEGMENT_SCENARIOS } from "./segments.ts";
 import { SNAPSHOT_SCENARIOS } from "./snapshots.ts";
 import { STATE_SCENARIOS } from "./states.ts";
-import { STOP_SCENARIOS } from "./stops.ts";
+import { STOP_SCENARIOS } from "./shutdown.ts";
 import { STORE_SCENARIOS } from "./store.ts";
 import { TIME_SCENARIOS } from "./time.ts";
-import { TURN_SCENARIOS } from "./turns.ts";
+import { TURN_SCENARIOS } from "./event_loop.ts";
 import { TRANSFER_SCENARIOS } from "./transfers.ts";
 import { UNLOADED_SCENARIOS } from "./unloaded.ts";
 import { VOTE_SCENARIOS } from "./votes.ts";
 
-export { runScenario, type Scenario, type ScenarioResult, type ScenarioRunOptions } from "../scenario.ts";
+export { runScenario, type Scenario, type ScenarioResult, type ScenarioRunOptions } from "../dsl/scenario.ts";
 
 export const SCENARIOS: readonly Scenario[] = [
   ...VOTE_SCENARIOS,

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { addressAt } from "../beginnings.ts";
-import { scenario } from "../scenario.ts";
+import { addressAt } from "../bootstrap.ts";
+import { scenario } from "../dsl/scenario.ts";
 
 export const MOVE_SCENARIOS = [
   scenario("move-that-was-lost", {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
+import { scenario } from "../dsl/scenario.ts";
 
 export const NETWORK_SCENARIOS = [
   scenario("quorum-bridge", {

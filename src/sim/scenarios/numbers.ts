@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { withDamagedNumber } from "../damaged_message.ts";
-import { scenario } from "../scenario.ts";
-import type { Stage } from "../stage.ts";
+import { withDamagedNumber } from "../faults/damaged_message.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { Stage } from "../dsl/context.ts";
 
 /** What a cluster is doing while numbers are damaged, so that in time every node is hit in every role. */
 const OCCASIONS: readonly ((c: Stage) => void)[] = [

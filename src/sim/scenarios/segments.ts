@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
-import type { Stage } from "../stage.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { Stage } from "../dsl/context.ts";
 import { hasEntries } from "./filters.ts";
 
 const SEGMENT_BYTES = 20_000;

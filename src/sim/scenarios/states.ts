@@ -4,8 +4,8 @@
  * @module
  */
 import type { NodeId } from "../../raft/mod.ts";
-import { scenario } from "../scenario.ts";
-import type { Stage } from "../stage.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { Stage } from "../dsl/context.ts";
 
 const STOPS = /goes wrong|differs?\b/;
 

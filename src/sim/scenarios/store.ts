@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
-import { setting } from "../stage_store.ts";
+import { scenario } from "../dsl/scenario.ts";
+import { setting } from "../dsl/store_steps.ts";
 
 export const STORE_SCENARIOS = [
   scenario("lost-update", {

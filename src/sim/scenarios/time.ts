@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
+import { scenario } from "../dsl/scenario.ts";
 
 export const TIME_SCENARIOS = [
   scenario("clock-years-ahead", {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { scenario } from "../scenario.ts";
-import type { Stage } from "../stage.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { Stage } from "../dsl/context.ts";
 
 const ON_DISK = { loadedLogBytes: 0, segmentBytes: 2_000 } as const;
 

@@ -6,9 +6,13 @@
 import { X509Certificate } from "node:crypto";
 import * as x509 from "@peculiar/x509";
 import type { CertifiedName } from "../../../packraft/mod.ts";
-import { issue, type KeyPair, makeAuthority } from "../../../src/cli/authority.ts";
-import type { Credentials } from "../../../src/platform/deno/credentials.ts";
-import { TlsIdentity } from "../../../src/platform/deno/tls.ts";
+import {
+  issue,
+  type KeyPair,
+  makeAuthority,
+} from "../../../src/cli/commands/security/certificate_authority.ts";
+import type { Credentials } from "../../../src/platform/deno/tls/credentials.ts";
+import { TlsIdentity } from "../../../src/platform/deno/tls/tls.ts";
 
 export const CLUSTER = "home";
 const DAY_MS = 24 * 60 * 60 * 1_000;

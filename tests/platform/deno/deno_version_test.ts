@@ -18,7 +18,7 @@ testOnProcesses(
     Object.defineProperty(Deno, "version", { value: { deno: "2.5.7" } });
     await ${importOf("node.ts")}.startNode({}).catch((error) => console.error(error.code));
     Deno.exit(await ${importOf("src/cli/main.ts")}.main(["--node", "x"], ${
-      importOf("src/cli/io.ts")
+      importOf("src/cli/terminal/io.ts")
     }.processIo()));`;
     const { code, stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", "--quiet", program] })
       .output();

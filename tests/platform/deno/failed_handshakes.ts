@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { TlsPort } from "../../../src/platform/deno/tls_port.ts";
+import { TlsPort } from "../../../src/platform/deno/tls/tls_port.ts";
 import { HOST, pause, readToEnd, told } from "../../node/loopback.ts";
 import { CLUSTER, identityOf } from "./certificates.ts";
 

@@ -2,10 +2,10 @@
 import { assertEquals } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { LuidSource } from "../../../src/node/luids.ts";
-import { memorySharesOf } from "../../../src/node/memory_shares.ts";
-import { PeerListener } from "../../../src/node/peer_listener.ts";
+import { memorySharesOf } from "../../../src/node/net/memory_pools.ts";
+import { PeerListener } from "../../../src/node/peers/peer_listener.ts";
 import type { Proof } from "../../../src/node/platform.ts";
-import { TroubleLog } from "../../../src/node/trouble_log.ts";
+import { TroubleLog } from "../../../src/node/throttled_log.ts";
 import { SimDisk } from "../../../src/platform/virtual/disk.ts";
 import { EventQueue } from "../../../src/platform/virtual/event_queue.ts";
 import { LocalClock } from "../../../src/platform/virtual/local_clock.ts";

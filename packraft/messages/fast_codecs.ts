@@ -1,0 +1,232 @@
+/**
+ * The envelopes and messages that every write and every read goes through, written out field by field: the same bytes
+ * as their schemas make, in a fraction of the time. {@linkcode writtenOut} says why, and what has to hold. The schemas
+ * say what the fields mean. A message without an entry here works just as well, only more slowly.
+ *
+ * @module
+ */
+import type { ByteReader } from "../bytes/byte_reader.ts";
+import { CLIENT_ID, COMMAND, QUESTION, READ_MODE } from "./client_requests.ts";
+import {
+  MAX_CLUSTER_ID_BYTES,
+  MAX_CLUSTER_UID_BYTES,
+  MAX_HOST_BYTES,
+  MAX_LUID_BYTES,
+  MAX_MACHINE_NAME_BYTES,
+} from "../limits.ts";
+import type {
+  AppendEntriesRequest,
+  AppendEntriesResponse,
+  ClientEnvelope,
+  ClientRequestOf,
+  ClientResponseOf,
+  PeerEnvelope,
+} from "./messages.ts";
+import { ENTRIES, STATE_HASH } from "./peer_messages.ts";
+import { KEY, PORT, VALUE } from "./records.ts";
+import { bool, type Codec } from "../schema.ts";
+
+/** The cluster that was named last: a node hears of no other. */
+let lastClusterId = "";
+let lastClusterUid = "";
+/** A follower hears its leader, and hardly anybody else. */
+let lastHost = "";
+let lastMachine = "";
+
+export const DIRECT_PEER_ENVELOPE: Codec<PeerEnvelope> = {
+  write(writer, envelope) {
+    writer.text(envelope.clusterId, MAX_CLUSTER_ID_BYTES);
+    writer.text(envelope.clusterUid, MAX_CLUSTER_UID_BYTES);
+    writer.varint(envelope.from);
+    writer.varint(envelope.to);
+    writer.varint(envelope.life);
+    writer.varint(envelope.wallMs);
+    writer.varint(envelope.level);
+    writer.text(envelope.luid, MAX_LUID_BYTES);
+    writer.text(envelope.host, MAX_HOST_BYTES);
+    PORT.write(writer, envelope.peerPort);
+    writer.varint(envelope.addressIndex);
+  },
+  read: (reader) => ({
+    clusterId: lastClusterId = reader.text(MAX_CLUSTER_ID_BYTES, lastClusterId),
+    clusterUid: lastClusterUid = reader.text(MAX_CLUSTER_UID_BYTES, lastClusterUid),
+    from: reader.varint(),
+    to: reader.varint(),
+    life: reader.varint(),
+    wallMs: reader.varint(),
+    level: reader.varint(),
+    luid: reader.text(MAX_LUID_BYTES),
+    host: lastHost = reader.text(MAX_HOST_BYTES, lastHost),
+    peerPort: PORT.read(reader),
+    addressIndex: reader.varint(),
+  }),
+};
+
+export const DIRECT_CLIENT_ENVELOPE: Codec<ClientEnvelope> = {
+  write: (writer, envelope) => writer.text(envelope.transactionId, MAX_LUID_BYTES),
+  read: (reader) => ({ transactionId: reader.text(MAX_LUID_BYTES) }),
+};
+
+const PUT_REQUEST: Codec<ClientRequestOf<"PutRequest">> = {
+  write(writer, message) {
+    CLIENT_ID.write(writer, message.clientId);
+    writer.varint(message.sequence);
+    writer.varint(message.answeredUpTo);
+    KEY.write(writer, message.key);
+    VALUE.write(writer, message.value);
+  },
+  read: (reader) => ({
+    type: "PutRequest",
+    clientId: CLIENT_ID.read(reader),
+    sequence: reader.varint(),
+    answeredUpTo: reader.varint(),
+    key: KEY.read(reader),
+    value: VALUE.read(reader),
+  }),
+};
+
+const PUT_RESPONSE: Codec<ClientResponseOf<"PutResponse">> = {
+  write: (writer, message) => writer.varint(message.index),
+  read: (reader) => ({ type: "PutResponse", index: reader.varint() }),
+};
+
+const GET_REQUEST: Codec<ClientRequestOf<"GetRequest">> = {
+  write(writer, message) {
+    KEY.write(writer, message.key);
+    READ_MODE.write(writer, message.mode);
+  },
+  read: (reader) => ({ type: "GetRequest", key: KEY.read(reader), mode: READ_MODE.read(reader) }),
+};
+
+const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
+  write(writer, message) {
+    bool.write(writer, message.found);
+    VALUE.write(writer, message.value);
+    writer.varint(message.appliedIndex);
+    bool.write(writer, message.isAgeKnown);
+    writer.varint(message.ageMs);
+  },
+  read: (reader) => ({
+    type: "GetResponse",
+    found: bool.read(reader),
+    value: VALUE.read(reader),
+    appliedIndex: reader.varint(),
+    isAgeKnown: bool.read(reader),
+    ageMs: reader.varint(),
+  }),
+};
+
+const SUBMIT_REQUEST: Codec<ClientRequestOf<"SubmitRequest">> = {
+  write(writer, message) {
+    CLIENT_ID.write(writer, message.clientId);
+    writer.varint(message.sequence);
+    writer.varint(message.answeredUpTo);
+    COMMAND.write(writer, message.command);
+    writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
+  },
+  read: (reader) =>
+    withMachine(reader, {
+      type: "SubmitRequest",
+      clientId: CLIENT_ID.read(reader),
+      sequence: reader.varint(),
+      answeredUpTo: reader.varint(),
+      command: COMMAND.read(reader),
+    }),
+};
+
+const QUERY_REQUEST: Codec<ClientRequestOf<"QueryRequest">> = {
+  write(writer, message) {
+    QUESTION.write(writer, message.question);
+    READ_MODE.write(writer, message.mode);
+    writer.text(message.machine ?? "", MAX_MACHINE_NAME_BYTES);
+  },
+  read: (reader) =>
+    withMachine(reader, {
+      type: "QueryRequest",
+      question: QUESTION.read(reader),
+      mode: READ_MODE.read(reader),
+    }),
+};
+
+/** Adds the last field to a request, unless it is empty. */
+function withMachine<Request extends object>(
+  reader: ByteReader,
+  request: Request & { machine?: string },
+): Request {
+  const machine = reader.text(MAX_MACHINE_NAME_BYTES, lastMachine);
+  if (machine !== "") request.machine = lastMachine = machine;
+  return request;
+}
+
+const APPEND_ENTRIES_REQUEST: Codec<AppendEntriesRequest> = {
+  write(writer, message) {
+    writer.varint(message.term);
+    writer.varint(message.prevLogIndex);
+    writer.varint(message.prevLogTerm);
+    writer.varint(message.leaderCommit);
+    writer.varint(message.readRound);
+    writer.varint(message.hashIndex);
+    writer.varint(message.divergesAt);
+    STATE_HASH.write(writer, message.wrongHash);
+    writer.varint(message.currentAtMs);
+    ENTRIES.write(writer, message.entries);
+  },
+  read: (reader) => ({
+    type: "AppendEntriesRequest",
+    term: reader.varint(),
+    prevLogIndex: reader.varint(),
+    prevLogTerm: reader.varint(),
+    leaderCommit: reader.varint(),
+    readRound: reader.varint(),
+    hashIndex: reader.varint(),
+    divergesAt: reader.varint(),
+    wrongHash: STATE_HASH.read(reader),
+    currentAtMs: reader.varint(),
+    entries: ENTRIES.read(reader),
+  }),
+};
+
+const APPEND_ENTRIES_RESPONSE: Codec<AppendEntriesResponse> = {
+  write(writer, message) {
+    writer.varint(message.term);
+    writer.varint(message.requestTerm);
+    bool.write(writer, message.success);
+    writer.varint(message.matchIndex);
+    writer.varint(message.prevLogIndex);
+    writer.varint(message.conflictTerm);
+    writer.varint(message.conflictIndex);
+    writer.varint(message.readRound);
+    writer.varint(message.hashIndex);
+    STATE_HASH.write(writer, message.stateHash);
+    writer.varint(message.clockMs);
+    bool.write(writer, message.isWatched);
+  },
+  read: (reader) => ({
+    type: "AppendEntriesResponse",
+    term: reader.varint(),
+    requestTerm: reader.varint(),
+    success: bool.read(reader),
+    matchIndex: reader.varint(),
+    prevLogIndex: reader.varint(),
+    conflictTerm: reader.varint(),
+    conflictIndex: reader.varint(),
+    readRound: reader.varint(),
+    hashIndex: reader.varint(),
+    stateHash: STATE_HASH.read(reader),
+    clockMs: reader.varint(),
+    isWatched: bool.read(reader),
+  }),
+};
+
+/** By the name of the message. They read the whole message, its `type` included. */
+// deno-lint-ignore no-explicit-any
+export const DIRECT_MESSAGES: ReadonlyMap<string, Codec<any>> = new Map<string, Codec<any>>([
+  ["PutRequest", PUT_REQUEST],
+  ["PutResponse", PUT_RESPONSE],
+  ["GetRequest", GET_REQUEST],
+  ["GetResponse", GET_RESPONSE],
+  ["SubmitRequest", SUBMIT_REQUEST],
+  ["QueryRequest", QUERY_REQUEST],
+  ["AppendEntriesRequest", APPEND_ENTRIES_REQUEST],
+  ["AppendEntriesResponse", APPEND_ENTRIES_RESPONSE],
+]);

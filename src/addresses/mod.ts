@@ -1,7 +1,0 @@
-/**
- * Where members are found: what an address may be, and which two are the same.
- *
- * @module
- */
-export { isAnyAddress } from "./any_address.ts";
-export { ADDRESS_BOOK, isHeardAt, isSameAddress, shownAddress } from "./member_addresses.ts";

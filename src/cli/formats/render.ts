@@ -1,0 +1,104 @@
+/**
+ * Shows keys and values, which are bytes, as text for people and for programs.
+ *
+ * @module
+ */
+import { textOf } from "../../diagnostics/explain/json.ts";
+
+/**
+ * The characters that are escaped: control characters, invisible ones, and those that change the direction of text. The
+ * joiners of Persian, of Indian scripts and of emoji are normal text.
+ */
+const UNPRINTABLE = /[\\\p{Cc}\p{Zl}\p{Zp}]|(?![\u200c\u200d])\p{Cf}/gu;
+const EXCERPT_CHARACTERS = 80;
+
+/**
+ * One line for people, different for different bytes. Printable text stays as it is, and `\n`, `\t`, `\r` and `\\` are
+ * escaped. All other bytes become `\xNN`. So no text can move the cursor of a terminal.
+ */
+export function lineOf(bytes: Uint8Array): string {
+  const text = textOf(bytes);
+  if (text !== undefined) return text.replaceAll(UNPRINTABLE, escaped);
+  let line = "";
+  for (const byte of bytes) line += BYTES[byte];
+  return line;
+}
+
+/** A text that others have chosen, for a sentence: it cannot move the cursor. Backslashes stay, as advice has them. */
+export function printable(text: string): string {
+  return text.replaceAll(UNPRINTABLE, (character) => character === "\\" ? character : escaped(character));
+}
+
+/** A stored value for a terminal. Text keeps its newlines and tabs; all other control characters are escaped. */
+export function escapeForTerminal(bytes: Uint8Array): string {
+  return textOf(bytes)?.replaceAll(/[^\n\t]+/g, printable) ?? lineOf(bytes);
+}
+
+/** Reverses {@linkcode lineOf}. Undefined if a backslash begins no valid escape. */
+export function bytesOfLine(line: string): Uint8Array | undefined {
+  const parts = line.match(/\\x[0-9a-fA-F]{2}|\\[\\ntr]|[^\\]+/g) ?? [];
+  if (parts.join("") !== line) return undefined;
+  const bytes = parts.flatMap((part) => {
+    if (part.startsWith("\\x")) return [Number.parseInt(part.slice(2), 16)];
+    const character = Object.keys(ESCAPES).find((character) => ESCAPES[character] === part);
+    return [...encoder.encode(character ?? part)];
+  });
+  return Uint8Array.from(bytes);
+}
+
+/** A value as JSON in one line. It cannot move the cursor either, and parses to the same value. */
+export function jsonText(value: unknown): string {
+  return escapeJson(JSON.stringify(value));
+}
+
+/** The start of a parsed JSON value, for error messages. */
+export function jsonExcerpt(value: unknown): string {
+  try {
+    const json = `${JSON.stringify(value)}`;
+    return json.length > EXCERPT_CHARACTERS ? `${json.slice(0, EXCERPT_CHARACTERS)}…` : json;
+  } catch {
+    return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
+  }
+}
+
+/** Escapes what `JSON.stringify` leaves as is, such as the C1 control characters. */
+export function escapeJson(json: string): string {
+  return json.replaceAll(UNPRINTABLE, (character) => {
+    if (character === "\\") return character;
+    return character.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(
+      "",
+    );
+  });
+}
+
+/** "812 B", "2.1 MB": a size for people. */
+export function sizeOf(bytes: number): string {
+  const units = ["B", "kB", "MB", "GB", "TB"];
+  let value = bytes;
+  let unit = 0;
+  while (value >= 1_000 && unit < units.length - 1) {
+    value /= 1_000;
+    unit++;
+  }
+  return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`;
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\\\", "\n": "\\n", "\t": "\\t", "\r": "\\r" };
+
+/** The text for each byte that belongs to no character. */
+const BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
+  const character = String.fromCharCode(byte);
+  return ESCAPES[character] ?? (byte >= 0x20 && byte <= 0x7e ? character : hexByte(byte));
+});
+
+const encoder = new TextEncoder();
+
+function escaped(character: string): string {
+  // A value may be a megabyte of zeros, and encoding each would take seconds.
+  if (character <= "\x7f") return BYTES[character.charCodeAt(0)] ?? "";
+  return [...encoder.encode(character)].map(hexByte).join("");
+}
+
+function hexByte(byte: number): string {
+  return `\\x${byte.toString(16).padStart(2, "0")}`;
+}

@@ -1,6 +1,0 @@
-/**
- * The page of a node, for browsers.
- *
- * @module
- */
-export { type Page, pageOf } from "./page.ts";

@@ -1,0 +1,53 @@
+/**
+ * Numbers as people read them.
+ *
+ * @module
+ */
+
+const NUMBER = new Intl.NumberFormat("en");
+
+/** "12,346" @param {number} value */
+export function count(value) {
+  return NUMBER.format(value);
+}
+
+/** "1 entry", "3 entries" @param {number} value @param {string} one @param {string} several */
+export function counted(value, one, several) {
+  return `${count(value)} ${value === 1 ? one : several}`;
+}
+
+/** "310 ms", "4.2 s", "12 min", "5 h", "3 days" @param {number} ms */
+export function duration(ms) {
+  if (ms < 1_000) return `${Math.round(ms)} ms`;
+  if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
+  if (ms < 90_000) return `${Math.round(ms / 1_000)} s`;
+  if (ms < 90 * 60_000) return `${Math.round(ms / 60_000)} min`;
+  const hours = ms / 3_600_000;
+  return hours < 48 ? `${Math.round(hours)} h` : `${Math.round(hours / 24)} days`;
+}
+
+/** "512 B", "1.2 MB" @param {number} bytes */
+export function size(bytes) {
+  const units = ["B", "kB", "MB", "GB", "TB"];
+  let value = bytes;
+  let unit = 0;
+  while (value >= 999.5 && unit < units.length - 1) {
+    value /= 1_000;
+    unit++;
+  }
+  return `${unit === 0 || value >= 99.5 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
+}
+
+/** "14:03:21" @param {number} wallMs */
+export function timeOfDay(wallMs) {
+  return new Date(wallMs).toLocaleTimeString("en-GB");
+}
+
+/** What a node is, in the words of a person. @param {import("../../../diagnostics/overview/overview.ts").NodePicture} node */
+export function roleOf({ report, member, rejection }) {
+  if (rejection) return "running";
+  if (report === null) return "silent";
+  if (report.role === "preCandidate" || report.role === "candidate") return "candidate";
+  if (report.role === "rejoining") return "coming back";
+  return member === "learner" ? "learner" : report.role;
+}

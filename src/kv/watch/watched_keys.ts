@@ -1,0 +1,58 @@
+/**
+ * Which changes one watch wants. After a change of leaders, a thousand watches each look through the same recent
+ * changes. So this looks at the bytes where they lie, and makes no object.
+ *
+ * @module
+ */
+import type { Watch } from "../../../packraft/mod.ts";
+import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts";
+import type { WantedChanges } from "./change_log.ts";
+import { keyHash } from "../engine/key_index.ts";
+import { keyLengthAt, startOfKey } from "../engine/entry_records.ts";
+import { disjoint, type KeyRange } from "./range_tree.ts";
+
+const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
+const encoder = new TextEncoder();
+
+export class WatchedKeys implements WantedChanges {
+  /** Of its single keys. */
+  readonly hashes: readonly number[];
+  /** In order, and without overlap. */
+  readonly ranges: readonly KeyRange[];
+  afterVersion: number;
+  readonly #keys: readonly Uint8Array[];
+  readonly #space: Uint8Array;
+
+  /** A watch that names nothing is for all keys. */
+  constructor({ space, keys, ranges, afterVersion }: Watch, hashSeed: number) {
+    this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
+    this.ranges = keys.length + ranges.length === 0
+      ? [ALL]
+      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
+    this.afterVersion = afterVersion;
+    this.#keys = keys;
+    this.#space = encoder.encode(space);
+  }
+
+  hasSpace(bytes: Uint8Array, start: number, length: number): boolean {
+    return compareBytes(bytes, this.#space, start, length) === 0;
+  }
+
+  hasKey(hash: number, bytes: Uint8Array, pairStart: number): boolean {
+    const length = keyLengthAt(bytes, pairStart);
+    const start = pairStart + startOfKey(length);
+    for (let i = 0; i < this.hashes.length; i++) {
+      if (this.hashes[i] === hash && compareBytes(bytes, this.#keys[i] as Uint8Array, start, length) === 0) {
+        return true;
+      }
+    }
+    for (let low = 0, high = this.ranges.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      const { from, before } = this.ranges[middle] as KeyRange;
+      if (compareBytes(bytes, from, start, length) < 0) high = middle;
+      else if (before.length > 0 && compareBytes(bytes, before, start, length) >= 0) low = middle + 1;
+      else return true;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Courtesy: the messages of nodes and clients in the tone of the two teaching systems that drafty descends from. It is
+ * for classrooms, and for whoever likes it (`--polite`). This file has all of it; the matter-of-fact sentences are in
+ * `src/observability/log/message_format.ts`.
+ *
+ * @module
+ */
+import type { ClientRequest, ClientResponse, PeerMessage, VoteRefusal } from "../../../packraft/mod.ts";
+import { lastIndexOf } from "../../raft/mod.ts";
+import { sentenceOfRequest, sentenceOfResponse, shown } from "./message_format.ts";
+
+/** The polite sentence for a message between nodes. */
+export function politePeerMessage(message: PeerMessage): string {
+  const { term } = message;
+  switch (message.type) {
+    case "PreVoteRequest":
+      return `If I stood for election in term ${term}, would you vote for me?`;
+    case "PreVoteResponse":
+      return message.voteGranted
+        ? `Yes, I would vote for you in term ${message.requestTerm}.`
+        : `I'm sorry, I would not: ${REFUSALS[message.refusal]}.`;
+    case "RequestVoteRequest":
+      return `Can I count on your vote in term ${term}?`;
+    case "RequestVoteResponse":
+      return message.voteGranted
+        ? `Yes, you can count on my vote in term ${message.requestTerm}!`
+        : `I'm sorry, ${REFUSALS[message.refusal]}.`;
+    case "AppendEntriesRequest": {
+      const { entries, prevLogIndex, leaderCommit } = message;
+      const last = entries.at(-1);
+      if (last === undefined) {
+        return `Hello, I still lead term ${term}. We all agree up to entry ${leaderCommit}.`;
+      }
+      return lastIndexOf(last) === prevLogIndex + 1
+        ? `Please write this down: entry ${last.index}, after entry ${prevLogIndex}.`
+        : `Oh, you're missing things! Here they are: entries ${prevLogIndex + 1} to ${lastIndexOf(last)}.`;
+    }
+    case "AppendEntriesResponse":
+      if (message.success) return `Thanks! I have everything up to entry ${message.matchIndex}.`;
+      if (message.term > message.requestTerm) return movedOn(message.requestTerm, term);
+      return message.conflictTerm > 0
+        ? `I'm afraid my entry ${message.prevLogIndex} is another one than yours. Could you go further back?`
+        : `I'm afraid I have no entry ${message.prevLogIndex}. Could you begin before ${message.conflictIndex}?`;
+    case "InstallSnapshotRequest":
+      return `You were away for long. Here is a picture of everything up to entry ${message.lastIncludedIndex}, ` +
+        `from byte ${message.offset} on.`;
+    case "InstallSnapshotResponse":
+      if (message.installed) return "Caught up. Thanks!";
+      if (message.term > message.requestTerm) return movedOn(message.requestTerm, term);
+      return `Thanks, I have ${message.nextOffset} bytes of the picture. More, please!`;
+    case "TimeoutNowRequest":
+      return `You're the leader now, if the others agree. I step back from term ${term}.`;
+    case "LeadershipRequest":
+      return `Would you let me lead after term ${term}, please?`;
+    case "ReadIndexRequest":
+      return "Somebody asks me for a value. How far must I have read to give a current one?";
+    case "ReadIndexResponse":
+      return message.confirmed
+        ? `With entry ${message.readIndex} you are up to date.`
+        : "I'm sorry, I cannot say: I do not lead.";
+    case "RejoinRequest":
+      return "Hello! I do not know any more what I may have promised. Do you?";
+    case "RejoinResponse":
+      if (message.isAdmitted) return `Welcome back! You begin anew in term ${term}.`;
+      if (message.isElsewhere) return "That is strange: I talk to you in another place, too.";
+      if (message.recall === "new") return "No, I'm new here, too.";
+      return message.recall === "whole"
+        ? `I remember everything, and I am in term ${term}.`
+        : "I'm sorry, I cannot help: I may have forgotten something myself.";
+    case "LifeNotice":
+      return "I think you have forgotten something. Please begin anew.";
+  }
+}
+
+/** The polite reason for a refused vote. It follows "I'm sorry, ". */
+const REFUSALS: Readonly<Record<VoteRefusal, string>> = {
+  none: "I have no reason",
+  staleTerm: "that term is over",
+  alreadyVoted: "I have already voted for another node in this term",
+  logBehind: "you are missing entries that I have",
+  leaderAlive: "I have a leader, and heard from it just now",
+  removed: "you are no member any more",
+};
+
+function movedOn(requestTerm: number, term: number): string {
+  return `I'm sorry, term ${requestTerm} is over. We are in term ${term} now.`;
+}
+
+/** The polite sentence for a client's request. */
+export function politeRequest(request: ClientRequest): string {
+  switch (request.type) {
+    case "HelloRequest":
+      return "Hello! May I ask you something?";
+    case "PingRequest":
+      return "Hello, are you there?";
+    case "GetRequest":
+      return `What is ${shown(request.key)}, please?`;
+    case "DataRequest":
+      return "Would you show me everything, please?";
+    case "PutRequest":
+      return `Please set ${shown(request.key)} to ${shown(request.value)}.`;
+    case "SubmitRequest":
+      return `Please do ${shown(request.command)}.`;
+    case "QueryRequest":
+      return `Would you tell me ${shown(request.question)}, please?`;
+    case "DeleteRequest":
+      return `Please delete ${shown(request.key)}.`;
+    case "TransferRequest":
+      return request.to === 0
+        ? "Would you let somebody else lead, please?"
+        : `Would you let node ${request.to} lead, please?`;
+    case "PutManyRequest":
+    case "StatusRequest":
+    case "SubscribeRequest":
+    case "UnsubscribeRequest":
+    case "ExplainRequest":
+    case "SightRequest":
+    case "SnapshotRequest":
+    case "MembersRequest":
+    case "ChangeMembersRequest":
+    case "ConsoleRequest":
+      return `Please: ${sentenceOfRequest(request)}`;
+  }
+}
+
+/** The polite sentence for a node's response to a client. */
+export function politeResponse(response: ClientResponse): string {
+  switch (response.type) {
+    case "PingResponse":
+      return `Hello! I am node ${response.node}. ${
+        response.role === "leader" ? "I lead." : notTheLeader(response.leader)
+      }`;
+    case "GetResponse":
+      return response.found ? `It is ${shown(response.value)}.` : NOTHING_THERE;
+    case "PutResponse":
+    case "DeleteResponse":
+      return AYE;
+    case "SubmitResponse":
+      return response.result.length === 0 ? AYE : `${AYE} ${shown(response.result)}.`;
+    case "RedirectResponse":
+      return notTheLeader(response.leader);
+    case "ErrorResponse":
+      return response.code === "noLeader" ? notTheLeader(0) : `I'm sorry: ${response.message}.`;
+    case "TransferResponse":
+      return `${AYE} Node ${response.leader} leads now.`;
+    case "HelloResponse":
+      return `Hello! I am node ${response.node}, at your service.`;
+    case "PutManyResponse":
+    case "StatusResponse":
+    case "SubscribeResponse":
+    case "UnsubscribeResponse":
+    case "DataResponse":
+    case "QueryResponse":
+    case "MembersResponse":
+    case "ExplainResponse":
+    case "SightResponse":
+    case "SnapshotResponse":
+    case "ConsoleResponse":
+      return `Here you are: ${sentenceOfResponse(response)}.`;
+  }
+}
+
+/** The polite answer to a write that was done. */
+export const AYE = "Aye aye, cap'n!";
+
+/** The polite answer if a key does not exist. */
+export const NOTHING_THERE = "I'm sorry, there is nothing under that name.";
+
+/** The polite answer of a follower that sends a client to the leader. */
+export function notTheLeader(leader: number): string {
+  return leader === 0
+    ? "I am not the leader, and I do not know of one."
+    : `I am not the leader. The last leader I heard from is node ${leader}.`;
+}

@@ -1,0 +1,185 @@
+/**
+ * Starts a node on this machine.
+ *
+ * @module
+ */
+import { offerNativeCrc32 } from "../../packraft/mod.ts";
+import { lineLog } from "../platform/deno/line_log.ts";
+import {
+  familiesOf,
+  familiesOfTraffic,
+  type Family,
+  gauge,
+  MeasuredReplica,
+  type NodeFigures,
+  NodeMetrics,
+  paceReportsOf,
+  TracedReplica,
+} from "../observability/metrics/mod.ts";
+import type { Log } from "../node/mod.ts";
+import { Node } from "../node/node.ts";
+import { LocalPort } from "../node/clients/local_port.ts";
+import type {
+  BareNode,
+  BareNodeOptions,
+  NodeCertificate,
+  NodeEnd,
+  NodeOptions,
+} from "../node/node_options.ts";
+import type { MemberAddress } from "../raft/mod.ts";
+import { knownAddresses, type NodeAddresses } from "../node/lifecycle/node_addresses.ts";
+import { holderOf } from "../platform/deno/fs/deno_file_system.ts";
+import { DenoPlatform } from "../platform/deno/deno_platform.ts";
+import { denoTracer } from "../platform/deno/deno_tracer.ts";
+import { insecurityOf, requireProtection } from "./exposure.ts";
+import { hostFactsOf, machineBytes } from "../platform/deno/host_info.ts";
+import { systemLookup } from "../platform/deno/net/host_names.ts";
+import {
+  closePorts,
+  ListenError,
+  type OpenPorts,
+  openPorts,
+  PortInUseError,
+} from "../platform/deno/net/listen.ts";
+
+/**
+ * Starts a node on this machine: recovers its log, then listens.
+ *
+ * @throws {DraftyError} with a code and a one-line message, for a wrong configuration, data directory or identity, for
+ * corruption, and for a port that is in use
+ */
+export async function startNode(options: BareNodeOptions): Promise<BareNode> {
+  // Imported here because it loads more slowly than all that a command without a node needs.
+  offerNativeCrc32((await import("node:zlib")).crc32);
+  const log = options.log ?? lineLog();
+  const tell: Log = (sentence, details) => log(`node ${options.node} ${sentence}`, details);
+  const tls = await tlsDoorOf(options, tell);
+  const platform = new DenoPlatform(tls?.open);
+  const end = Promise.withResolvers<NodeEnd>();
+  const approve = (addresses: readonly string[]) => requireProtection(addresses, options.config);
+  const open = (address: MemberAddress) => openPorts(address, tell, systemLookup, tls?.makePort, approve);
+  const insecurity = insecurityOf(options.config);
+  if (insecurity !== undefined) log(`node ${options.node} is ${insecurity}`, { level: "warn" });
+  let ports: OpenPorts | undefined;
+  let node: Node | undefined;
+  try {
+    // Ports are opened before files, so that a second start of the same node fails without touching its data.
+    const known = knownAddresses(options, platform.files);
+    ports = known && await openKnownPorts(options, known, open);
+    const hostFacts = await hostFactsOf(
+      options.dataDirectory,
+      () => [insecurity, tls?.warning].filter((warning) => warning !== undefined),
+    );
+    const now = () => platform.now();
+    const tracer = denoTracer();
+    const outgoing = { headers: undefined };
+    const metrics = new NodeMetrics({
+      now,
+      wallNow: () => platform.wallNow(),
+      requestCounts: () => node?.inside.narrator.requestCounts ?? [],
+    });
+    node = new Node(options, {
+      platform,
+      makeReplica: (...parts) => {
+        return tracer === undefined
+          ? new MeasuredReplica(metrics, now, ...parts)
+          : new TracedReplica({ tracer, outgoing }, metrics, now, ...parts);
+      },
+      outgoing,
+      log,
+      addresses: known,
+      hostFacts,
+      paces: () => paceReportsOf(metrics.recent),
+      machineBytes: machineBytes(),
+      ended: (ended) => {
+        tls?.close();
+        void platform.files.whenRemoved().then(() => end.resolve(ended));
+      },
+    });
+    ports ??= await open(node.address);
+    const client = new LocalPort(ports.client, platform);
+    node.listenAt({ peer: ports.peer, client });
+    const { inside } = node;
+    const traffic = { peer: [ports.peer.traffic, platform.traffic], client: [ports.client.traffic] };
+    const figures = {
+      recent: metrics.recent,
+      doors: inside.doors,
+      memory: inside.memory,
+      families: () => [
+        ...familiesOf(inside, metrics),
+        ...familiesOfTraffic(traffic),
+        ...(tls === undefined ? [] : [certificateEnd(tls.endsMs)]),
+      ],
+    };
+    return runningNode(node, client, end.promise, figures, tls);
+  } catch (error) {
+    if (ports !== undefined) closePorts(ports);
+    node?.letGo();
+    tls?.close();
+    throw error;
+  }
+}
+
+/** Imported here because it loads slowly, and most nodes in tests and on one machine do without. */
+async function tlsDoorOf({ config, node }: NodeOptions, tell: Log) {
+  const { tls, clusterId } = config;
+  if (tls === undefined) return undefined;
+  const { TlsDoor } = await import("../platform/deno/tls/tls_transport.ts");
+  return new TlsDoor({ tls, clusterId, node, tell });
+}
+
+function certificateEnd(endsMs: number): Family {
+  return gauge(
+    "drafty_certificate_end_timestamp_seconds",
+    "When the certificate of the node ends, or its authority, in seconds since 1970.",
+    endsMs / 1_000,
+  );
+}
+
+/** The node in the form that callers get. */
+function runningNode(
+  node: Node,
+  clientPort: LocalPort,
+  ended: Promise<NodeEnd>,
+  figures: NodeFigures,
+  certificate: NodeCertificate | undefined,
+): BareNode {
+  return {
+    certificate,
+    ended,
+    figures,
+    connect: () => clientPort.connect(),
+    logMessages(isWanted) {
+      node.inside.narrator.isVerbose = isWanted;
+    },
+    get address() {
+      return node.address;
+    },
+    get isWatched() {
+      return node.isWatched;
+    },
+    async stop() {
+      node.stop();
+      await ended;
+    },
+  };
+}
+
+/** Opens the ports, if the address is known before the directory is opened. */
+async function openKnownPorts(
+  { node, dataDirectory }: NodeOptions,
+  { listensAt }: NodeAddresses,
+  open: (address: MemberAddress) => Promise<OpenPorts>,
+): Promise<OpenPorts> {
+  try {
+    return await open(listensAt);
+  } catch (error) {
+    // If this very node has the ports, its directory is in use too. Another port would be wrong advice.
+    const holder = error instanceof PortInUseError ? holderOf(dataDirectory) : undefined;
+    if (holder === undefined) throw error;
+    throw new ListenError(
+      `node ${node} runs already: data directory ${dataDirectory} is in use ${holder}`,
+      "alreadyRuns",
+    );
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * The storage of a simulated node. The checker hears what has become durable, and a mutant may change what is written.
+ *
+ * @module
+ */
+import type { LogPosition, NodeId, Persist, Recovered } from "../../raft/mod.ts";
+import type { DurableStorage, EntriesRead, SnapshotWriter } from "../../storage/durable_storage.ts";
+import { ForwardingStorage } from "../../storage/forwarding_storage.ts";
+import type { Checker } from "./checker.ts";
+import type { MutantHooks } from "../mutant.ts";
+
+export class WatchedStorage extends ForwardingStorage {
+  readonly #node: NodeId;
+  readonly #recovered: Recovered;
+  readonly #checker: Checker;
+  readonly #hooks: MutantHooks;
+  /** What was appended since the last sync. */
+  #written: Persist[] = [];
+
+  /** @param recovered what the node is made to believe it has recovered */
+  constructor(
+    node: NodeId,
+    storage: DurableStorage,
+    recovered: Recovered,
+    checker: Checker,
+    hooks: MutantHooks,
+  ) {
+    super(storage);
+    this.#node = node;
+    this.#recovered = recovered;
+    this.#checker = checker;
+    this.#hooks = hooks;
+  }
+
+  override takeRecovered(): Recovered {
+    return this.#recovered;
+  }
+
+  override append(persist: Persist): void {
+    const changed = this.#hooks.persist?.(persist) ?? persist;
+    super.append(changed);
+    this.#written.push(changed);
+  }
+
+  override sync(): void {
+    if (this.#written.some((persist) => this.#hooks.skipsSync?.(persist) ?? false)) return;
+    super.sync();
+    for (const persist of this.#written) this.#checker.onDurable(this.#node, persist);
+    this.#written = [];
+  }
+
+  override readEntries(after: number, upTo: number): EntriesRead {
+    const read = super.readEntries(after, upTo);
+    const { readBack } = this.#hooks;
+    return "entries" in read && readBack !== undefined ? { entries: readBack(read.entries) } : read;
+  }
+
+  override beginSnapshot(position: LogPosition): SnapshotWriter {
+    const writer = super.beginSnapshot(position);
+    return {
+      position,
+      get writtenBytes() {
+        return writer.writtenBytes;
+      },
+      write: (page) => writer.write(page),
+      sync: () => writer.sync(),
+      abort: () => writer.abort(),
+      finish: (wantedAfter) => {
+        const info = writer.finish(wantedAfter);
+        this.#checker.onSnapshot(this.#node, info.index);
+        return info;
+      },
+    };
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * An invariant that does not hold. Thrown by the checkers, caught by the runner.
+ *
+ * @module
+ */
+import type { NodeId } from "../../raft/mod.ts";
+import type { InvariantName } from "./invariants.ts";
+
+export class Violation extends Error {
+  override readonly name = "Violation";
+  readonly invariant: InvariantName;
+
+  constructor(invariant: InvariantName, detail: string) {
+    super(detail);
+    this.invariant = invariant;
+  }
+}
+
+/** A node failed with an error that did not come from its disk. */
+export function crashOf(node: NodeId, error: unknown): Violation {
+  const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
+  return new Violation("no-crash", `node ${node} failed with ${detail}`);
+}

@@ -1,0 +1,356 @@
+/** Watches, locks and elections as people run them: real nodes, real processes. */
+import { DatabaseSync } from "node:sqlite";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { LOCK_DATABASE } from "../../../../packraft/mod.ts";
+import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
+import { linesOf } from "../../../../src/cli/terminal/lines.ts";
+import { storeOf } from "../../../../src/cli/commands/client/store_access.ts";
+import { DraftyClient, encodeV8, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
+import { encodeTupleKey, prefixRangeOf } from "../../../../src/encodings/mod.ts";
+import { programCommand } from "../../../chaos/program.ts";
+import { eventually } from "../../../chaos/waiting.ts";
+import { permitted, run } from "../../capture.ts";
+
+const { isAllowed, named } = await permitted("net", "read", "write", "run");
+
+function drafty(args: readonly string[]) {
+  const { program, args: all } = programCommand(args);
+  return { program, args: all.toSpliced(1, 0, "--allow-run") };
+}
+
+class Fixture implements AsyncDisposable {
+  readonly folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
+  readonly cluster = new LocalCluster(this.folder, 3, drafty);
+  readonly client = new DraftyClient({ servers: this.cluster.servers, timeoutMs: 20_000 });
+
+  constructor() {
+    for (const { address } of this.cluster.nodes) this.cluster.start(address.id);
+  }
+
+  /** Begins a command of the client. */
+  begin(...words: string[]): Deno.ChildProcess {
+    const timeout = words.includes("--timeout") ? [] : ["--timeout", "20s"];
+    const { program, args } = drafty(["client", ...timeout, ...words]);
+    return new Deno.Command(program, {
+      args: [...args],
+      cwd: this.folder,
+      stdin: "null",
+      stdout: "piped",
+      stderr: "piped",
+    }).spawn();
+  }
+
+  async run(...words: string[]): Promise<{ code: number; out: string; err: string }> {
+    const { code, stdout, stderr } = await this.begin(...words).output();
+    const decoder = new TextDecoder();
+    return {
+      code,
+      out: decoder.decode(stdout),
+      err: decoder.decode(stderr).replaceAll(/redirecting .*\n/g, ""),
+    };
+  }
+
+  async leader(): Promise<number> {
+    return (await this.client.members()).leader;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.client.close();
+    await this.cluster.killAll();
+    Deno.removeSync(this.folder, { recursive: true });
+  }
+}
+
+/** They share a cluster, in this order. */
+const steps: [sentence: string, body: (fixture: Fixture) => Promise<void>][] = [];
+
+function processTest(sentence: string, body: (fixture: Fixture) => Promise<void>): void {
+  steps.push([sentence, body]);
+}
+
+processTest("whoever finds no plain keys is told of those in databases", async (fixture) => {
+  assertEquals((await fixture.run("list")).err, "");
+  await fixture.run("put", '["user",1]', "ada");
+  for (const command of ["list", "data"]) {
+    const { code, out, err } = await fixture.run(command);
+    assertEquals([code, out], [0, ""]);
+    assertMatch(err, /no plain keys; of the databases default has 1: drafty client list --db default/);
+  }
+  await fixture.run("delete", '["user",1]');
+});
+
+processTest("whoever takes version 0 for a new key is told of --if-absent", async (fixture) => {
+  const { code, err } = await fixture.run("put", "new", "v", "--if-version", "0".repeat(20));
+  assertEquals(code, 1);
+  assertMatch(err, /new does not exist: nothing was changed\n.*give --if-absent\n/);
+});
+
+processTest("names that other clients have chosen cannot steer the terminal", async (fixture) => {
+  const name = "x\x1b[2J";
+  const store = storeOf(fixture);
+  await store.database(name).put(["k"], "v");
+  await using _held = await store.lock("odd", { value: name });
+  const commands = [["list"], ["export", "-"], ["lock", "odd", "--wait", "100ms", "--", "true"]];
+  const texts = await Promise.all(commands.map(async (words) => (await fixture.run(...words)).err));
+  const config = `${fixture.folder}/cluster.toml`;
+  texts.push((await run("db", "list", "--config", config, "--timeout", "20s")).out);
+  await store.dropDatabase(name);
+  for (const text of texts) assert(text.includes("x\\x1b[2J") && !text.includes(name), JSON.stringify(text));
+  assertMatch(texts[0] ?? "", /--db 'x.*'\n/, "the advice is one word for a shell");
+});
+
+processTest("an export says what it leaves out, and an import what a file lacks", async (fixture) => {
+  const file = `${fixture.folder}/all.jsonl`;
+  await fixture.run("put", '["stock"]', "7", "--db", "shop");
+  const plain = await fixture.run("export", "-");
+  assertEquals(plain.out.includes("stock"), false);
+  assertMatch(plain.err, /plain keys only; --everything also exports the databases: shop\n/);
+
+  Deno.writeTextFileSync(file, "");
+  Deno.symlinkSync(file, `${fixture.folder}/link`);
+  assertEquals((await fixture.run("export", "--everything", "link")).code, 0);
+  const lines = Deno.readTextFileSync(file).trimEnd().split("\n");
+  for (const [count, code] of [[0, 6], [1, 6], [2, 6], [3, 0]]) {
+    Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
+    assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
+  }
+  const slip = await fixture.run("export", "--db", "shpo", file);
+  assertEquals([slip.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
+  assertMatch(slip.err, /has no pairs; did you mean shop\?/);
+  assertEquals((await fixture.run("export", "--db", "unused", file)).code, 0);
+  await fixture.run("delete", '["stock"]', "--db", "shop");
+});
+
+processTest(
+  "an import leaves out a pair whose time is up, and so keeps what its key has now",
+  async (fixture) => {
+    Deno.writeTextFileSync(
+      `${fixture.folder}/old.jsonl`,
+      '{"key":"e","value":"old","expires_at":"2001-01-01"}',
+    );
+    await fixture.client.put("e", "live");
+    const { out } = await fixture.run("import", "old.jsonl");
+    assertEquals(
+      out,
+      "imported 0 pairs, and left out 1 whose time is up\n",
+    );
+    assertEquals((await fixture.run("get", "e")).out, "live\n");
+    await fixture.client.delete("e");
+  },
+);
+
+processTest("an import that is interrupted says that it has written something", async (fixture) => {
+  await new Deno.Command("mkfifo", { args: [`${fixture.folder}/pipe`] }).output();
+  const importing = fixture.begin("import", "pipe");
+  using pipe = await Deno.open(`${fixture.folder}/pipe`, { write: true });
+  // Each other database ends a write, and the second write begins when the first is counted.
+  const lines = [
+    '{"key":"i","value":"v"}',
+    ...["j", "k"].map((db) => `{"db":"${db}","key":["i"],"value":"v"}`),
+  ];
+  await pipe.write(new TextEncoder().encode(`${lines.join("\n")}\n`));
+  while ((await fixture.run("get", '["i"]', "--db", "j")).code !== 0);
+  importing.kill("SIGINT");
+  const { code, stderr } = await importing.output();
+  assertEquals(code, 130);
+  assertMatch(new TextDecoder().decode(stderr), /the import ends after [12] pairs? or a few more; they stay/);
+  await fixture.client.delete("i");
+  await fixture.run("delete", '["i"]', "--db", "j");
+});
+
+processTest("an import names the line that it cannot take, and what it has imported", async (fixture) => {
+  const file = `${fixture.folder}/wrong.jsonl`;
+  const wrongLines = {
+    '{"key":"p","value":"gr\xffen"}': " has bytes that are no UTF-8",
+    '{"export":null}': ": export does not say how many pairs follow",
+    '{"key":"","value":"v"}': ": key has 0 B",
+    '{"key":"p","value":"v","ttl_ms":5,"expires_at":"2100-01-01"}': " has expires_at and ttl_ms",
+  };
+  for (const [wrong, words] of Object.entries(wrongLines)) {
+    const text = `{"key":"right","value":"v"}\r\n${wrong}\n`;
+    Deno.writeFileSync(file, Uint8Array.from(text, (character) => character.charCodeAt(0)));
+    const { code, err } = await fixture.run("import", file);
+    assertEquals(code, 2, err);
+    assertMatch(err, new RegExp(`line 2${words}.*imported before it: 1 pair`));
+  }
+  assertEquals(await fixture.client.get("p"), undefined);
+  await fixture.client.delete("right");
+});
+
+processTest("an import takes a file of Deno KV, with encodings and expiry", async (fixture) => {
+  const dayMs = 86_400_000;
+  const startMs = Date.now();
+  {
+    using kv = await Deno.openKv(`${fixture.folder}/old.sqlite`);
+    await kv.set(["a", 7n], new Date(0));
+    await kv.set(["b"], new Deno.KvU64(5n));
+    await kv.set(["c"], Uint8Array.of(255));
+    await kv.set(["d"], "for a day", { expireIn: dayMs });
+    await kv.set(["e"], "gone", { expireIn: 1 });
+  }
+  assertEquals((await fixture.run("import", "old.sqlite", "--db", "old")).out, "imported 4 pairs\n");
+  const { out } = await fixture.run("export", "-", "--db", "old");
+  const pairs = out.trimEnd().split("\n").slice(1).map((line) => JSON.parse(line));
+  const setMs = Date.parse(pairs.pop().expires_at) - dayMs;
+  assert(setMs >= startMs && setMs <= Date.now(), out);
+  assertEquals(pairs, [
+    { db: "old", key: ["a", { bigint: "7" }], v8: encodeV8(new Date(0)).toHex() },
+    { db: "old", key: ["b"], u64: "5" },
+    { db: "old", key: ["c"], value: { hex: "ff" } },
+  ]);
+});
+
+processTest(
+  "an import says that it has written something if a file of Deno KV is damaged",
+  async (fixture) => {
+    const file = `${fixture.folder}/damaged.sqlite`;
+    {
+      using tables = new DatabaseSync(file);
+      tables.exec("create table kv (k blob primary key, v blob, v_encoding integer, expiration_ms integer)");
+      // Two of these values do not fit into one write, and the last one has no encoding.
+      const insert = tables.prepare("insert into kv values (?, ?, ?, -1)");
+      for (const [i, encoding] of [3, 3, 0].entries()) {
+        insert.run(encodeTupleKey([i]), new Uint8Array(600_000), encoding);
+      }
+    }
+    const { code, err } = await fixture.run("import", file, "--db", "damaged");
+    await storeOf(fixture).dropDatabase("damaged");
+    assertEquals(code, 6);
+    assertMatch(err, /the import ends after 1 pair or a few more; they stay/);
+  },
+);
+
+processTest("an import leaves the SQLite file of another program as it is", async (fixture) => {
+  const file = `${fixture.folder}/other.sqlite`;
+  {
+    using tables = new DatabaseSync(file);
+    tables.exec("create table people (name text)");
+  }
+  const before = Deno.readFileSync(file);
+  const { code, err } = await fixture.run("import", file);
+  assertEquals(code, 6);
+  assertMatch(err, /name a file of Deno KV/);
+  assertEquals(Deno.readFileSync(file), before);
+});
+
+processTest("a watch tells each change once and in order, while the leader dies", async (fixture) => {
+  const { client, cluster } = fixture;
+  await client.put("before", "0");
+  const watch = fixture.begin("watch", "--prefix", "k", "--limit", "20");
+  const lines = linesOf(watch.stderr)[Symbol.asyncIterator]();
+  // From this line on nothing is missed.
+  for (let line = await lines.next(); !/^watches what/.test(line.value ?? ""); line = await lines.next()) {
+    assert(line.done !== true, "the watch has ended before it began");
+  }
+  const told = Array.fromAsync(linesOf(watch.stdout));
+  for (let i = 0; i < 20; i++) {
+    await client.put(`k${i % 3}`, `${i}`);
+    if (i === 9) await cluster.end(await fixture.leader(), "SIGKILL");
+  }
+  const values = (await told).map((line) => Number(/ = (\d+)$/.exec(line)?.[1]));
+  assertEquals(values, Array.from({ length: 20 }, (_, i) => i));
+  assertEquals((await watch.status).code, 0);
+  await lines.return?.();
+});
+
+processTest(
+  "lock ends with its program's code, and waits or gives up while others have it",
+  async (fixture) => {
+    const first = await fixture.run("lock", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN; exit 3");
+    assertMatch(first.out, /^[0-9a-f]{16}0000\n$/);
+    assertEquals(first.code, 3, first.err);
+
+    const holder = fixture.begin("lock", "deploy", "--", "sh", "-c", "echo begun; exec sleep 60");
+    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+    assertEquals((await lines.next()).value, "begun");
+    const refused = await fixture.run("lock", "deploy", "--wait", "100ms", "--", "echo", "never");
+    assertEquals([refused.code, refused.out], [8, ""]);
+    assertMatch(refused.err, /deploy was not free for 100 ms: process \d+ has it/);
+    const late = await fixture.run("lock", "deploy", "--timeout", "1s", "--", "echo", "never");
+    assertEquals(
+      [late.code, late.out],
+      [8, ""],
+      "whoever limits the time of all of it does not wait for ever",
+    );
+
+    // Who is told to stop tells its program, and lets go of the lock when that has ended.
+    const next = fixture.run("elect", "deploy", "--", "sh", "-c", "echo $DRAFTY_LOCK_TOKEN");
+    holder.kill("SIGTERM");
+    assertEquals((await holder.status).code, 143);
+    const { code, out } = await next;
+    assertEquals(code, 0);
+    assert(out > first.out, "a later holder has a greater token");
+    await Promise.all([lines.return?.(), holder.stderr.cancel()]);
+  },
+);
+
+processTest(
+  "lock keeps its lock until the commands of a shell that a signal has killed have ended",
+  async (fixture) => {
+    const worker = `trap 'sleep 1; echo > ended; exit' TERM; echo begun; while :; do sleep 0.1; done`;
+    const holder = fixture.begin("lock", "shell", "--", "sh", "-c", 'sh -c "$0" & wait', worker);
+    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+    assertEquals((await lines.next()).value, "begun");
+    holder.kill("SIGINT");
+    holder.kill("SIGHUP");
+    const next = await fixture.run("lock", "shell", "--ttl", "16.1s", "--", "test", "-e", "ended");
+    assertEquals([next.code, (await holder.status).code > 128], [0, true], next.err);
+    await Promise.all([lines.return?.(), holder.stderr.cancel()]);
+  },
+);
+
+processTest("a lock that is lost ends the program though nobody reads standard error", async (fixture) => {
+  const script = "head -c 1000000 /dev/zero >&2 & sleep 0.2; echo $$; exec sleep 60";
+  const holder = fixture.begin("lock", "full", "--ttl", "6s", "--", "sh", "-c", script);
+  const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+  const pid = Number((await lines.next()).value);
+  const calls = new StoreCalls(fixture.client, runtimePlatform());
+  const range = {
+    ...prefixRangeOf(encodeTupleKey(["full"])),
+    limit: 1,
+    reverse: false,
+    select: "keys",
+  } as const;
+  const { ranges: [queue] } = await calls.read({ space: LOCK_DATABASE, ranges: [range] });
+  await calls.command("endLease", { lease: queue?.pairs[0]?.lease ?? 0 });
+  const asking = new Deno.Command("sh", { args: ["-c", `kill -0 ${pid}`], stderr: "null" });
+  let err = "";
+  try {
+    await eventually("the end of the program", 30_000, async () => !(await asking.output()).success);
+  } finally {
+    err = await new Response(holder.stderr).text();
+    await lines.return?.();
+  }
+  assertEquals([(await holder.status).code, err.includes("the lease is lost")], [9, true]);
+});
+
+processTest(
+  "a lock that is lost ends the program with all that it has started, and the code is 9",
+  async (fixture) => {
+    const script =
+      "trap 'sleep 60 & echo $!; wait' TERM; sleep 60 & echo $!; wait; while :; do sleep 1; done";
+    const holder = fixture.begin("lock", "x", "--ttl", "3s", "--", "sh", "-c", script);
+    const lines = linesOf(holder.stdout)[Symbol.asyncIterator]();
+    const pid = Number((await lines.next()).value);
+    assert(pid > 0);
+    await fixture.cluster.killAll();
+    assertEquals((await holder.status).code, 9);
+    // On a busy machine the shell may be killed before it has started its last process.
+    const pids = [pid, (await lines.next()).value ?? pid].join();
+    const { success } = await new Deno.Command("sh", {
+      args: ["-c", `ps -o stat= -p ${pids} | grep -v Z`],
+      stdout: "null",
+    }).output();
+    assertEquals(success, false, "what the shell had in the background has ended too");
+    await Promise.all([lines.return?.(), holder.stderr.cancel()]);
+  },
+);
+
+Deno.test({
+  name: named("drafty client watches keys, and holds locks while programs run"),
+  ignore: !isAllowed,
+  async fn(context) {
+    await using fixture = new Fixture();
+    for (const [sentence, body] of steps) await context.step(sentence, () => body(fixture));
+  },
+});

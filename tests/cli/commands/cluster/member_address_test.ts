@@ -1,0 +1,30 @@
+import { assertEquals, assertThrows } from "@std/assert";
+import { UsageError } from "../../../../src/cli/errors.ts";
+import { memberAddress } from "../../../../src/cli/values.ts";
+
+Deno.test("memberAddress() takes a host with the ports for nodes and clients, and maybe one for HTTP", () => {
+  const address = { host: "::1", peerPort: 8004, clientPort: 9004 };
+  assertEquals(memberAddress("--listen", "[::1]:8004:9004"), address);
+  assertEquals(memberAddress("--listen", "[::1]:8004:9004:9104"), {
+    ...address,
+    endpoints: [{ name: "http", port: 9104 }],
+  });
+});
+
+Deno.test("memberAddress() refuses too few ports, too many, and one for two things", () => {
+  for (
+    const text of [
+      "h:1",
+      "h:1:2:3:4",
+      "h:1:1",
+      "h:1:2:2",
+      "h:0:1",
+      "h:1:2:65536",
+      "h:1:2:",
+      ":1:2",
+      "h h:1:2",
+    ]
+  ) {
+    assertThrows(() => memberAddress("--listen", text), UsageError, `--listen ${text} is not where a node`);
+  }
+});

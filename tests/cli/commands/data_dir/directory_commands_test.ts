@@ -1,0 +1,209 @@
+/** `drafty log` and `drafty check`, on directories of real files. */
+import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { encodeMembership } from "../../../../packraft/mod.ts";
+import { onDirectory } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
+import { CommandError, endOfError } from "../../../../src/cli/errors.ts";
+import { FileSystemError } from "../../../../src/storage/file_system.ts";
+import { assertSpelling, run, SILENT_IO } from "../../capture.ts";
+import { append, contentOf, directoryTest, flip } from "../../node_directory.ts";
+
+directoryTest("drafty log shows whose directory it is, each segment and each entry", async (path) => {
+  const { exitCode, out, err } = await run("log", path);
+  assertEquals([exitCode, err], [0, ""]);
+  const lines = out.split("\n");
+  assertEquals(lines[0], `${path}: node 3 of cluster "shop"; term 2, vote for node 1, entries up to 31`);
+  assertMatch(lines[1] ?? "", /^log-0000000000000001\.pack: segment 1, from entry 1 on, \d\.\d kB$/);
+  assert(lines.some((line) => /^ +512 {2}term 2, vote for node 1$/.test(line)), out);
+  assert(lines.some((line) => /^ +\d+ {2}entry 1 of term 1: no-op$/.test(line)), out);
+  assertStringIncludes(out, `entry 31 of term 2: put key 31 = value 31 (write 31 of ${"ab".repeat(16)})`);
+  assertStringIncludes(out, "stopped in good order after entry 31");
+  assert(lines.filter((line) => line.startsWith("log-")).length > 2);
+});
+
+directoryTest("drafty log --from --to shows these entries, and --json one object a line", async (path) => {
+  const { exitCode, out } = await run("log", path, "--from", "5", "--to", "6", "--json");
+  assertEquals(exitCode, 0);
+  const objects = out.trim().split("\n").map((line) => JSON.parse(line));
+  assertEquals(objects[0].kind, "directory");
+  assertSpelling(objects);
+  assert(objects.some(({ kind }) => kind === "hard_state"));
+  const entries = objects.filter(({ kind }) => kind === "entry");
+  assertEquals(entries.map(({ index, entry, key, value }) => [index, entry, key, value]), [
+    [5, "put", "key 5", "value 5"],
+    [6, "put", "key 6", "value 6"],
+  ]);
+  for (const args of [["--from", "0"], ["--to", "x"], ["--from", "7", "--to", "6"]]) {
+    assertEquals((await run("log", path, ...args)).exitCode, 2);
+  }
+});
+
+directoryTest(
+  "drafty check finds a sound directory sound, with exit code 0, and changes nothing",
+  async (path) => {
+    const before = contentOf(path);
+    const { exitCode, out } = await run("check", path);
+    assertEquals(exitCode, 0, out);
+    assertStringIncludes(out, "every byte is what was written");
+    const found = JSON.parse((await run("check", `${path}/`, "--json")).out);
+    assertSpelling(found);
+    const { ok, last_index: lastIndex, recall, node } = found;
+    assertEquals([ok, lastIndex, found.last_term, recall, node], [true, 31, 2, "whole", 3]);
+    assertStringIncludes(out, "\nentries up to 31 of term 2, none of them known to be committed\n");
+    assertEquals(contentOf(path), before);
+  },
+);
+
+directoryTest("damage in the middle: both end with 5, say where, and show what can be read", async (path) => {
+  flip(`${path}/log-0000000000000002.pack`, 700);
+  const before = contentOf(path);
+  const check = await run("check", path);
+  assertEquals(check.exitCode, 5);
+  assertMatch(check.out, /log-0000000000000002\.pack: corrupt at byte \d+ \(entry \d+\): /);
+  const log = await run("log", path);
+  assertEquals(log.exitCode, 5);
+  assertStringIncludes(log.out, "DAMAGED");
+  assertStringIncludes(log.out, "entry 31 of term 2: put key 31 = value 31");
+  assertEquals(contentOf(path), before);
+});
+
+directoryTest("a torn tail is no damage: check says that a start cuts it", async (path) => {
+  const last = [...contentOf(path).keys()].filter((name) => name.startsWith("log-")).sort().at(-1) ?? "";
+  Deno.truncateSync(`${path}/${last}`, Deno.statSync(`${path}/${last}`).size - 9);
+  const { exitCode, out } = await run("check", path);
+  assertEquals(exitCode, 0, out);
+  assertStringIncludes(out, "a torn tail of");
+});
+
+directoryTest(
+  "a stranger's file is found with exit code 4, and a copied directory is told from its original",
+  async (path) => {
+    Deno.writeTextFileSync(`${path}/notes.txt`, "mine");
+    const stranger = await run("check", path);
+    assertEquals(stranger.exitCode, 4);
+    assertStringIncludes(stranger.out, "notes.txt: not a file of drafty's");
+    Deno.removeSync(`${path}/notes.txt`);
+    const copy = `${path}-copy`;
+    Deno.mkdirSync(copy, { mode: 0o700 });
+    for (const { name } of Deno.readDirSync(path)) Deno.copyFileSync(`${path}/${name}`, `${copy}/${name}`);
+    const copied = await run("check", copy);
+    assertEquals(copied.exitCode, 0, copied.out);
+    assertStringIncludes(copied.out, "copied or put back: its lock file is not the one it was made with");
+  },
+);
+
+directoryTest(
+  "what is no data directory is refused with 4, and a wrong command line with 2",
+  async (path) => {
+    for (const command of ["log", "check"]) {
+      assertEquals((await run(command)).exitCode, 2);
+      assertEquals((await run(command, path, path)).exitCode, 2);
+      const absent = await run(command, `${path}-absent`);
+      assertEquals(absent.exitCode, 4);
+      assertStringIncludes(absent.err, "is not there");
+      const file = await run(command, `${path}/lock`);
+      assertEquals(file.exitCode, 4);
+    }
+  },
+);
+
+directoryTest("drafty log says who the members are since an entry that changes them", async (path) => {
+  const common = { host: "127.0.0.1", life: 0, admission: 0 } as const;
+  const data = encodeMembership({
+    clusterUid: "",
+    hasAddresses: false,
+    members: [
+      { ...common, id: 3, peerPort: 8003, clientPort: 9003, role: "voter" },
+      { ...common, id: 4, peerPort: 8004, clientPort: 9004, role: "learner" },
+    ],
+    levels: ["0.3.0"],
+  });
+  append(path, { index: 32, term: 2, kind: "configuration", data });
+  assertStringIncludes(
+    (await run("log", path)).out,
+    "entry 32 of term 2: members: 3 (voter), 4 (learner); the log needs version 0.3.0 or later\n",
+  );
+  const lines = (await run("log", path, "--from", "32", "--json")).out.trim().split("\n");
+  const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
+  assertSpelling(entry);
+  assertEquals([entry.entry, entry.levels, entry.members[1]], [
+    "configuration",
+    ["0.3.0"],
+    { node: 4, host: "127.0.0.1", peer_port: 8004, client_port: 9004, role: "learner" },
+  ]);
+});
+
+directoryTest("the directory that holds those of the nodes is taken for what it is", async (path) => {
+  const parent = path.replace(/\/3$/, "");
+  for (const command of ["log", "check", "adopt", "recover"]) {
+    const { exitCode, err } = await run(command, parent);
+    assertEquals(exitCode, 4);
+    assertStringIncludes(
+      err,
+      `is not a node's own directory; give one of those in it: drafty ${command} ${path}\n`,
+    );
+  }
+  const node = await run("--node", "1", "--data", path);
+  assertEquals(node.exitCode, 4);
+  assertStringIncludes(
+    node.err,
+    `is a node's own directory; name the one above it, for node 1 keeps its data in DIR/1: --data ${parent}\n`,
+  );
+  assertEquals([...Deno.readDirSync(path)].filter(({ isDirectory }) => isDirectory), []);
+});
+
+Deno.test("what the system refuses is told as that, and not as a bug", async () => {
+  // Root may read everything, so no real file is refused to everybody who runs this.
+  for (
+    const [code, exitCode, advice] of [["denied", 4, "do this as the user"], [
+      "io",
+      6,
+      "check the disk",
+    ]] as const
+  ) {
+    const run = onDirectory("log", () => {
+      throw new FileSystemError(code, "list", "nowhere/1", "Permission denied");
+    });
+    const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
+    const error = await assertRejects(() => run(given, SILENT_IO), CommandError, advice);
+    assertEquals(endOfError(error).exitCode, exitCode);
+  }
+});
+
+directoryTest("a directory that has lost its last segment, or all, is not found sound", async (path) => {
+  const segments = [...contentOf(path).keys()].filter((name) => name.startsWith("log-")).sort();
+  for (const lost of [segments.slice(-1), segments.slice(0, -1)]) {
+    for (const name of lost) Deno.removeSync(`${path}/${name}`);
+    const { exitCode, out } = await run("check", path);
+    assertEquals(exitCode, 5, out);
+    assertEquals(out.split("\n").slice(2), [
+      `${path}/${
+        segments.at(-1)
+      }: the last segment is missing: put it back, with any other that was taken away`,
+      "1 problem; started again, the node fetches what it lacks from the others",
+      "",
+    ]);
+    assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
+  }
+  Deno.writeTextFileSync(`${path}/lock`, "");
+  assertMatch((await run("check", path)).out, /\nthere is no log: .* or its files were removed\n$/);
+});
+
+directoryTest("check promises no repair by a start that would refuse the directory", async (path) => {
+  Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
+  assertMatch((await run("check", path)).out, /a start refuses it\n2 problems\n$/);
+});
+
+directoryTest("check does not pass a directory whose mode a start refuses", async (path) => {
+  Deno.chmodSync(path, 0o755);
+  const { exitCode, out } = await run("check", path);
+  assertEquals(exitCode, 4, out);
+  assertStringIncludes(
+    out,
+    `has mode 0755, which lets other users in: chmod 700 ${path}, or a start refuses it\n`,
+  );
+  assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
+  flip(`${path}/log-0000000000000002.pack`, 700);
+  const damaged = await run("check", path);
+  assertEquals(damaged.exitCode, 5);
+  assertMatch(damaged.out, /\n2 problems\n$/);
+});

@@ -1,0 +1,169 @@
+import { stripVTControlCharacters } from "node:util";
+import { assertEquals } from "@std/assert";
+import { LineEditor, type LineEditorOptions } from "../../../src/cli/repl/line_editor.ts";
+import { TypedTerminal } from "../fake_terminal.ts";
+
+function editorTest(
+  sentence: string,
+  options: LineEditorOptions,
+  body: (editor: LineEditor, terminal: TypedTerminal) => Promise<void>,
+): void {
+  Deno.test({
+    name: sentence,
+    async fn() {
+      const terminal = new TypedTerminal(40);
+      {
+        using editor = await LineEditor.open(terminal, options);
+        assertEquals(terminal.isRaw, true);
+        await body(editor, terminal);
+      }
+      assertEquals(terminal.isRaw, false);
+    },
+  });
+}
+
+/** What was shown, without what moves the cursor. */
+function textOf({ shown }: TypedTerminal): string {
+  return stripVTControlCharacters(shown);
+}
+
+const UP = "\x1b[A";
+const LEFT = "\x1b[D";
+
+editorTest(
+  "a line is edited, and the last ones come back",
+  { history: ["second", "first"] },
+  async (editor, terminal) => {
+    terminal.type(`gte${LEFT}\x7f${LEFT}\x1b[C`);
+    terminal.type("e\x05 k\r");
+    assertEquals(await editor.read("> "), "gee k");
+    terminal.type(`${UP}${UP}\r`);
+    assertEquals(await editor.read("> "), "second");
+    terminal.type(`fi${UP}\r`);
+    assertEquals(await editor.read("> "), "first");
+  },
+);
+
+editorTest("a line that begins with a space does not come back", {}, async (editor, terminal) => {
+  terminal.type("get k\r put k secret\r");
+  assertEquals(await editor.read("> "), "get k");
+  assertEquals(await editor.read("> "), " put k secret");
+  terminal.type(`${UP}\r`);
+  assertEquals(await editor.read("> "), "get k");
+});
+
+editorTest("pasted lines are read one by one, each at its own prompt", {}, async (editor, terminal) => {
+  terminal.type("one\rtwo\nthree\r\nfour");
+  assertEquals([await editor.read("1> "), await editor.read("2> "), await editor.read("3> ")], [
+    "one",
+    "two",
+    "three",
+  ]);
+  terminal.type("\r");
+  assertEquals(await editor.read("4> "), "four");
+  const lines = ["1> one", "2> two", "3> three", "4> four"];
+  assertEquals(lines.filter((line) => !textOf(terminal).includes(line)), []);
+});
+
+editorTest(
+  "news is shown above the line that is being typed, however long that is",
+  {},
+  async (editor, terminal) => {
+    const line = "x".repeat(90);
+    const read = editor.read("> ");
+    terminal.type(line);
+    await terminal.until("x".repeat(78));
+    editor.print("node 2 leads now\n");
+    // Two rows up, where the line begins; then all of it again.
+    await terminal.until(`\x1b[2A\r\x1b[Jnode 2 leads now\n`);
+    await terminal.until(`> ${line}`);
+    terminal.type("\r");
+    assertEquals(await read, line);
+  },
+);
+
+editorTest("a line that a narrower terminal has broken is shown once", {}, async (editor, terminal) => {
+  const line = "x".repeat(30);
+  const read = editor.read("> ");
+  terminal.type(line);
+  await terminal.until(line);
+  terminal.resize(20);
+  // It takes two rows now, and the cursor is in the second.
+  await terminal.until(`\x1b[1A\r\x1b[J`);
+  await terminal.until(`> ${line}`);
+  terminal.type("\r");
+  assertEquals(await read, line);
+});
+
+editorTest(
+  "Ctrl-D ends on an empty line only, and so does a terminal that hangs up",
+  {},
+  async (editor, terminal) => {
+    terminal.type("ab\x01\x04\r");
+    assertEquals(await editor.read("> "), "b");
+    terminal.type("\x04");
+    assertEquals(await editor.read("> "), undefined);
+    assertEquals(await editor.read("> "), undefined);
+  },
+);
+
+editorTest("a terminal that hangs up ends it", {}, async (editor, terminal) => {
+  const read = editor.read("> ");
+  terminal.type("half a li");
+  terminal.hangUp();
+  assertEquals(await read, undefined);
+});
+
+let interruptions = 0;
+let interrupted = () => {};
+editorTest(
+  "Ctrl-C drops a line; on an empty one, and while none is read, it interrupts",
+  { interrupted: () => (interruptions++, interrupted()) },
+  async (editor, terminal) => {
+    const read = editor.read("> ");
+    terminal.type("put k");
+    await terminal.until("put k");
+    terminal.type("\x03");
+    await terminal.until("^C\r\n");
+    assertEquals(interruptions, 0);
+    terminal.type("\x03ping\r");
+    assertEquals(await read, "ping");
+    assertEquals(interruptions, 1);
+    const isInterrupted = new Promise<void>((resolve) => interrupted = resolve);
+    terminal.type("dropped too\r\x03next\r");
+    await isInterrupted;
+    assertEquals(await editor.read("> "), "next");
+    assertEquals(interruptions, 2);
+  },
+);
+
+editorTest(
+  "Tab completes, and lists what there is to choose from",
+  {
+    complete: (typed) => {
+      const replaced = typed.split(" ").at(-1) ?? "";
+      const choices = ["colour", "comet", '"my key"'].filter((choice) =>
+        choice.replace('"', "").startsWith(replaced)
+      );
+      return Promise.resolve({ choices, replaced });
+    },
+  },
+  async (editor, terminal) => {
+    const read = editor.read("> ");
+    terminal.type("get c");
+    terminal.type("\t");
+    await terminal.until("co");
+    terminal.type("\t");
+    await terminal.until("colour  comet");
+    terminal.type("m\t");
+    await terminal.until("met");
+    terminal.type("\r");
+    assertEquals(await read, "get comet");
+    terminal.type("get m");
+    terminal.type("\t");
+    const other = editor.read("> ");
+    await terminal.until('"my key"');
+    terminal.type("\r");
+    assertEquals(await other, 'get "my key"');
+  },
+);

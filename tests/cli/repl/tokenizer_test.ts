@@ -1,0 +1,49 @@
+import { assertEquals, assertThrows } from "@std/assert";
+import fc from "../../../tools/fast_check.ts";
+import { UsageError } from "../../../src/cli/errors.ts";
+import { quoted, splitWords } from "../../../src/cli/repl/tokenizer.ts";
+
+/** What is typed, and the words that are meant. */
+const LINES: readonly (readonly [line: string, words: string[]])[] = [
+  ["", []],
+  ["  put  k\tv ", ["put", "k", "v"]],
+  [`put k "two  words"`, ["put", "k", "two  words"]],
+  [`put 'my key' ""`, ["put", "my key", ""]],
+  [`set motto it's "fine"`, ["set", "motto", "it's", "fine"]],
+  [`get --escaped \\xff\\\\`, ["get", "--escaped", "\\xff\\\\"]],
+  [`put k "say \\"hi\\" \\\\ \\n"`, ["put", "k", 'say "hi" \\ \\n']],
+  [`put k '\\"'`, ["put", "k", '\\"']],
+  [`put k --from="my file.txt"`, ["put", "k", "--from=my file.txt"]],
+  [`set k a="b c"`, ["set", "k", 'a="b', 'c"']],
+  [`put k "a"b`, ["put", "k", "ab"]],
+];
+
+for (const [line, words] of LINES) {
+  Deno.test(`typed at the prompt, ${line} is ${JSON.stringify(words)}`, () => {
+    assertEquals(splitWords(line), words);
+  });
+}
+
+Deno.test("a quote that is not closed is an error that says how to close it", () => {
+  assertThrows(() => splitWords(`put k 'two words`), UsageError, "end the word with '");
+});
+
+Deno.test("what is quoted is one word again, with either quote", () => {
+  const quotes = fc.constantFrom('"', "'");
+  const texts = fc.oneof(
+    fc.string(),
+    fc.string({ unit: fc.constantFrom("a", " ", '"', "'", "\\", "=", "-") }),
+  );
+  fc.assert(
+    fc.property(fc.array(texts), quotes, (words, quote) => {
+      assertEquals(splitWords(words.map((word) => quoted(word, quote)).join(" ")), words);
+    }),
+    { examples: [[["--a='"], '"']] },
+  );
+});
+
+Deno.test("the longest value is one word: if each character cost as much as all before it, this would not end", () => {
+  for (const value of ["x".repeat(2 ** 20), `[${'"x",'.repeat(2 ** 18)}`]) {
+    assertEquals(splitWords(`put k ${value}`).at(-1), value);
+  }
+});

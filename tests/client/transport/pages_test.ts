@@ -1,0 +1,84 @@
+/**
+ * Answers that are walked while they come.
+ */
+import { assertEquals, assertRejects } from "@std/assert";
+import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
+import { DraftyClient, NoAnswerError } from "../../../src/client/mod.ts";
+import { FakeServer, type Handler } from "../fake_server.ts";
+
+const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
+const encoder = new TextEncoder();
+
+function page(key: string, more: boolean): ClientResponse {
+  const pairs = [{ key: encoder.encode(key), value: encoder.encode(key) }];
+  return { type: "DataResponse", more, appliedIndex: 7, isAgeKnown: true, ageMs: 3, pairs };
+}
+
+function pagesTest(
+  sentence: string,
+  handler: Handler,
+  body: (client: DraftyClient, server: FakeServer) => Promise<void>,
+): void {
+  Deno.test({
+    name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
+    ignore: !isAllowed,
+    async fn() {
+      const server = new FakeServer(handler);
+      using client = new DraftyClient({ servers: [server.address], timeoutMs: 2_000 });
+      try {
+        await body(client, server);
+      } finally {
+        await server.stop();
+      }
+    },
+  });
+}
+
+pagesTest(
+  "pages() gives all pages in their order, with their age",
+  () => [page("a", true), page("b", true), page("c", false)],
+  async (client) => {
+    const pages = await Array.fromAsync(client.pages({ isStale: true }));
+    assertEquals(pages.map(({ pairs, ...age }) => [new TextDecoder().decode(pairs[0]?.key), age]), [
+      ["a", { appliedIndex: 7, ageMs: 3 }],
+      ["b", { appliedIndex: 7, ageMs: 3 }],
+      ["c", { appliedIndex: 7, ageMs: 3 }],
+    ]);
+  },
+);
+
+/** One page of an answer, after which nothing comes. */
+const FIRST_PAGE: Handler = () => ({
+  bytes: encodePacket({ family: "response", envelope: { transactionId: "1" }, message: page("a", true) }),
+});
+
+pagesTest(
+  "pages() gives the first page before the last has come, and fails if that never does",
+  FIRST_PAGE,
+  async (client, server) => {
+    const pages = client.pages();
+    assertEquals((await pages.next()).value?.pairs.length, 1);
+    const next = pages.next();
+    await server.stop();
+    const error = await assertRejects(() => next, NoAnswerError, "broke off");
+    assertEquals(error.code, "noAnswer");
+    // Another node's answer could not go on where this one stopped.
+    assertEquals(server.requests.length, 1);
+  },
+);
+
+pagesTest("pages() lets go of the connection when nobody wants the rest", FIRST_PAGE, async (client) => {
+  for await (const { pairs } of client.pages()) {
+    assertEquals(pairs.length, 1);
+    break;
+  } // a connection that stays open fails the test
+});
+
+pagesTest("pages() ends when its signal says so", FIRST_PAGE, async (client) => {
+  const controller = new AbortController();
+  const pages = client.pages({ signal: controller.signal });
+  await pages.next();
+  const next = pages.next();
+  controller.abort(new Error("enough"));
+  await assertRejects(() => next, Error, "enough");
+});

@@ -1,0 +1,139 @@
+/**
+ * What nodes report of themselves, as a test wants it: node N is found at 127.0.0.1:900N.
+ */
+import type {
+  ClientRequest,
+  ClientResponse,
+  Configuration,
+  FollowerReport,
+  Member,
+} from "../../../packraft/mod.ts";
+import type {
+  ClusterReports,
+  MissingNode,
+  NodeReport,
+  Target,
+} from "../../../src/diagnostics/explain/cluster_reports.ts";
+import type { Silence } from "../../../src/diagnostics/explain/unreachable_reason.ts";
+
+export function member(id: number, fields: Partial<Member> = {}): Member {
+  const ports = { peerPort: 8000 + id, clientPort: 9000 + id };
+  return { id, host: "127.0.0.1", ...ports, role: "voter", life: 0, admission: 0, ...fields };
+}
+
+export function voters(count: number): Configuration {
+  return {
+    index: 0,
+    term: 0,
+    clusterUid: "0123456789abcdef0123456789abcdef",
+    hasAddresses: false,
+    members: Array.from({ length: count }, (_, at) => member(at + 1)),
+  };
+}
+
+/** A follower of node 1 in a healthy cluster of three, in term 3 with 57 entries. */
+export function report(node: number, fields: Partial<NodeReport> = {}): NodeReport {
+  return {
+    type: "ExplainResponse",
+    node,
+    role: "follower",
+    roleReason: "node 1 leads term 3",
+    roleMs: 120_000,
+    term: 3,
+    leader: 1,
+    leaderSilentMs: 12,
+    lastLogIndex: 57,
+    durableIndex: 57,
+    commitIndex: 57,
+    lastApplied: 57,
+    writeObstacle: "none",
+    configuration: voters(3),
+    isConfigurationCommitted: true,
+    oldestWriteIndex: 0,
+    oldestWriteMs: 0,
+    waitingWrites: 0,
+    readsUnconfirmed: 0,
+    readsUnapplied: 0,
+    followers: [],
+    transferTo: 0,
+    votes: [],
+    electionTimeoutMs: 270,
+    isOutOfTouch: false,
+    ...fields,
+  };
+}
+
+export function follower(id: number, fields: Partial<FollowerReport> = {}): FollowerReport {
+  return { id, role: "voter", mode: "replicate", matchIndex: 57, silentMs: 12, ...fields };
+}
+
+/** Node 1, which leads term 3. */
+export function leader(fields: Partial<NodeReport> = {}): NodeReport {
+  return report(1, {
+    role: "leader",
+    roleReason: "2 of 3 votes",
+    leaderSilentMs: 0,
+    followers: [follower(2), follower(3)],
+    ...fields,
+  });
+}
+
+export function target(node: number): Target {
+  return { node, address: { host: "127.0.0.1", port: 9000 + node } };
+}
+
+/** A node that was looked for there, where nothing listens. */
+export function missingNode(node: number, silence: Silence = "refused"): MissingNode {
+  return { ...target(node), silence };
+}
+
+/** These reports, where nodes 1 to 3 were asked: those of them without a report do not answer. */
+export function cluster(
+  reports: readonly NodeReport[],
+  configured: readonly number[] = [1, 2, 3],
+): ClusterReports {
+  const ids = [
+    ...configured,
+    ...reports.flatMap(({ configuration }) => configuration.members.map(({ id }) => id)),
+  ];
+  const missing = [...new Set(ids)].filter((id) => !reports.some(({ node }) => node === id));
+  return {
+    reports,
+    earlier: [],
+    answeredAt: new Map(reports.map(({ node }) => [node, target(node).address])),
+    unreachable: missing.map((node) => missingNode(node)),
+    configured,
+  };
+}
+
+/** A node that has asked who would vote for it. */
+export const ASKING = {
+  role: "preCandidate",
+  roleReason: "election timeout",
+  leader: 0,
+  leaderSilentMs: 0,
+} as const;
+export const UNANSWERED = { answer: "none", refusal: "none" } as const;
+
+/** What a node answers that has this to report: to `status` too, after an hour with two keys. */
+export function answerOf(request: ClientRequest, report: NodeReport): ClientResponse {
+  if (request.type !== "StatusRequest") return report;
+  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader } = report;
+  return {
+    type: "StatusResponse",
+    node,
+    role,
+    term,
+    lastLogIndex,
+    commitIndex,
+    lastApplied,
+    leader,
+    version: "0.1.0",
+    uptimeMs: 3_600_000,
+    keyCount: 2,
+    dataBytes: 300,
+    clusterId: "drafty",
+    clusterUid: "0123456789abcdef0123456789abcdef",
+    freeBytes: 41_000_000_000,
+  };
+}

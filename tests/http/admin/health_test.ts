@@ -1,0 +1,68 @@
+/** What a real node says of itself over HTTP. */
+import { assertEquals, assertMatch } from "@std/assert";
+import type { StateMachine } from "../../../src/state_machine/mod.ts";
+import { DraftyClient } from "../../../src/client/mod.ts";
+import { testOnLoopback } from "../../node/loopback.ts";
+import { HttpNode } from "../http_node.ts";
+
+testOnLoopback("a node that leads is ready, and its status has the names of the command line", async () => {
+  await using node = await HttpNode.start();
+  using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
+  await client.put("colour", "green");
+  assertEquals(await node.get("/healthz"), { status: 200, text: "ok\n" });
+  assertEquals(await node.get("/readyz"), { status: 200, text: "ok\n" });
+  const [{ uptime_ms, free_bytes, version, cluster_uid, ...status }] = JSON.parse(
+    (await node.get("/status")).text,
+  );
+  assertEquals([typeof uptime_ms, typeof free_bytes, typeof version, typeof cluster_uid], [
+    "number",
+    "number",
+    "string",
+    "string",
+  ]);
+  const { term, commit_index: commitIndex } = status;
+  assertEquals(status, {
+    node: 1,
+    reachable: true,
+    rejection: null,
+    cluster: "sight",
+    member: "voter",
+    role: "leader",
+    term,
+    last_log_index: commitIndex,
+    commit_index: commitIndex,
+    last_applied: commitIndex,
+    leader: 1,
+    silent_followers: [],
+    machine: null,
+    machine_version: null,
+    needs_version: null,
+    keys: 1,
+    bytes: 11,
+    write_obstacle: "none",
+  });
+});
+
+testOnLoopback("a node without the others lives, and says why it is not ready", async () => {
+  await using node = await HttpNode.start(3, { isNewCluster: false });
+  assertEquals((await node.get("/healthz")).status, 200);
+  const text = "node 1 takes no part yet, since its disk is empty\n";
+  assertEquals(await node.get("/readyz"), { status: 503, text });
+});
+
+testOnLoopback("a node with another state machine has the port, and no databases", async () => {
+  const machine: StateMachine = {
+    name: "nothing",
+    sizeBytes: 0,
+    digest: 0,
+    apply: () => new Uint8Array(),
+    query: () => [],
+    capture: () => [],
+    restore() {},
+  };
+  await using node = await HttpNode.start(1, { machine });
+  assertEquals((await node.get("/healthz")).status, 200);
+  assertEquals((await node.get("/kv/snapshot_read")).status, 404);
+  const opened = await node.fetch("/", { method: "POST" });
+  assertMatch(`${opened.status} ${await opened.text()}`, /^404 this node runs another state machine/);
+});

@@ -1,0 +1,53 @@
+/** A node whose operator has lowered `limits.frame_bytes`. */
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { DraftyClient, RequestError } from "../../../src/client/mod.ts";
+import { runWith } from "../../cli/capture.ts";
+import { testOnLoopback } from "../../node/loopback.ts";
+import { HttpCluster } from "../http_node.ts";
+
+testOnLoopback("a write that is too long is refused by name, and those around it are done", async () => {
+  await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
+  await cluster.start(1);
+  using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 20_000, attemptTimeoutMs: 20_000 });
+  await client.put("first", "1");
+  const [, error] = await Promise.all([
+    client.put("before", "1"),
+    assertRejects(() => client.put("long", new Uint8Array(500_000)), RequestError),
+    client.put("after", "1"),
+  ]);
+  assertEquals([error.reason, error.mayHaveTakenEffect], ["frameTooLong", false]);
+  assertMatch(error.message, /the request has 500\d{3} B, and limits\.frame_bytes of this node is 65536; /);
+});
+
+testOnLoopback(
+  "an import sends less at once, and fails only on a pair that is too long by itself",
+  async () => {
+    await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
+    await cluster.start(1);
+    const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+    const importing = (count: number, valueBytes: number) => {
+      const lines = Array.from(
+        { length: count },
+        (_, i) => `{"key":"k${i}","value":"${"v".repeat(valueBytes)}"}\n`,
+      );
+      const stream = () => ReadableStream.from([new TextEncoder().encode(lines.join(""))]);
+      return runWith({ stream }, "client", "--server", server, "--timeout", "20s", "import", "-");
+    };
+    const { exitCode, out, err } = await importing(300, 3_000);
+    assertEquals([exitCode, out], [0, "imported 300 pairs\n"], err);
+    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 20_000 });
+    assertEquals((await client.data()).length, 300);
+    assertMatch((await importing(2, 100_000)).err, /the request has 100\d{3} B, and limits\.frame_bytes/);
+  },
+);
+
+testOnLoopback("an import names the pair that is too long", async () => {
+  await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
+  await cluster.start(1);
+  const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+  const lines = [["a", "1"], ["long", "v".repeat(100_000)], ["z", "1"]]
+    .map(([key, value]) => JSON.stringify({ key, value }) + "\n");
+  const stream = () => ReadableStream.from([new TextEncoder().encode(lines.join(""))]);
+  const { err } = await runWith({ stream }, "client", "--server", server, "--timeout", "20s", "import", "-");
+  assertMatch(err, /drafty: line 2, key long: the request has 100\d{3} B, and limits\.frame_bytes/);
+});

@@ -1,0 +1,50 @@
+import { assertEquals, assertRejects } from "@std/assert";
+import { TaskQueue } from "../../../src/http/limits/task_queue.ts";
+
+Deno.test("so many tasks run at once, the others in their order, also after one that fails", async () => {
+  const queue = new TaskQueue(2);
+  const begun: number[] = [];
+  const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
+  const results = ends.map(({ promise }, i) =>
+    queue.run(1, () => {
+      begun.push(i);
+      return promise;
+    })
+  );
+  assertEquals(begun, [0, 1]);
+  ends[1]?.reject(new Error("gone"));
+  await assertRejects(() => results[1] ?? Promise.resolve(), Error, "gone");
+  await Promise.resolve();
+  assertEquals(begun, [0, 1, 2]);
+  for (const i of [0, 2, 3, 4]) ends[i]?.resolve(i);
+  assertEquals(await Promise.all([0, 2, 3, 4].map((i) => results[i])), [0, 2, 3, 4]);
+  assertEquals(begun, [0, 1, 2, 3, 4]);
+});
+
+Deno.test("light tasks do not pass a heavy one that waits, and one without weight never waits", async () => {
+  const queue = new TaskQueue(10);
+  const begun: string[] = [];
+  const first = Promise.withResolvers<void>();
+  const run = (name: string, weight: number, ended = Promise.resolve()) =>
+    queue.run(weight, () => {
+      begun.push(name);
+      return ended;
+    });
+  const all = [run("first", 6, first.promise), run("heavy", 10), run("light", 1), run("weightless", 0)];
+  await all[3];
+  assertEquals(begun, ["first", "weightless"]);
+  first.resolve();
+  await Promise.all(all);
+  assertEquals(begun, ["first", "weightless", "heavy", "light"]);
+});
+
+Deno.test("urgent tasks go before those that wait, in their own order", async () => {
+  const queue = new TaskQueue(1);
+  const begun: string[] = [];
+  await Promise.all(
+    ["first", "plain", "urgent 1", "urgent 2"].map((name) =>
+      queue.run(1, () => Promise.resolve(begun.push(name)), name.startsWith("urgent"))
+    ),
+  );
+  assertEquals(begun, ["first", "urgent 1", "urgent 2", "plain"]);
+});

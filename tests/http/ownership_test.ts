@@ -1,0 +1,72 @@
+/** A real node logs the authenticated identity of each write, whichever port it arrives at. */
+import { assertEquals, assertRejects } from "@std/assert";
+import { DraftyClient, UnauthenticatedError } from "../../src/client/mod.ts";
+import { databaseIdOf } from "../../src/http/kv_connect/mod.ts";
+import { testOnProcesses } from "../chaos/registration.ts";
+import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { run } from "../cli/capture.ts";
+import { bytesOf, SET_A } from "./test_server.ts";
+import { HttpCluster } from "./http_node.ts";
+import { type Token, writeTokens } from "./token_files.ts";
+import { clientId } from "../kv/commands.ts";
+import { commandOf, resultIn } from "../kv/store_commands.ts";
+
+const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_operator" };
+const SHOP: Token = { name: "shop", role: "write", token: "drafty_shop" };
+const ROTATED: Token = { ...SHOP, token: "drafty_rotated" };
+/** Has the display name of the built-in admin identity, which must not matter. */
+const GUEST: Token = { name: "anybody", role: "write", token: "drafty_guest" };
+
+testOnProcesses(
+  "leases and request ids belong to the token's name across a restart and a rotation",
+  async () => {
+    const folder = Deno.makeTempDirSync({ prefix: "drafty-ownership-" });
+    using _cleanup = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
+    const [tokensFile, dataDirectory] = [`${folder}/tokens.toml`, `${folder}/data`];
+    await writeTokens(tokensFile, [ADMIN, SHOP, GUEST]);
+    await using cluster = new HttpCluster(1, `[access]\ntokens = "${tokensFile}"`);
+    await cluster.start(1, { dataDirectory });
+    const options = { servers: cluster.servers, timeoutMs: PATIENCE_MS };
+    const grant = async ({ token }: Token) => {
+      using client = new DraftyClient({ ...options, token, clientId: clientId(1) });
+      return (await client.submit(commandOf("grantLease", { ttlMs: 3_600_000 }))).index;
+    };
+    const lease = await grant(SHOP);
+    const send = async ({ token }: Token, name: "renewLease" | "endLease") => {
+      using client = new DraftyClient({ ...options, token });
+      return resultIn((await client.submit(commandOf(name, { lease }))).result).refusal;
+    };
+    assertEquals(await grant(GUEST) === lease, false);
+
+    await cluster.stop(1);
+    await cluster.start(1, { dataDirectory, isNewCluster: false });
+    assertEquals(await send(GUEST, "endLease"), "notLeaseOwner");
+
+    using connected = new DraftyClient({ ...options, token: SHOP.token });
+    await connected.ping();
+    await writeTokens(tokensFile, [ADMIN, ROTATED, GUEST]);
+    await eventually(
+      "the new token to be accepted",
+      PATIENCE_MS,
+      () => grant(ROTATED).then(() => true, () => false),
+    );
+    await assertRejects(() => connected.get("key"), UnauthenticatedError);
+    assertEquals(await grant(ROTATED), lease);
+    assertEquals(await send(ROTATED, "renewLease"), "none");
+    assertEquals(await send(ADMIN, "endLease"), "none");
+
+    for (const { token } of [GUEST, ROTATED]) {
+      const headers = {
+        authorization: `Bearer ${token}`,
+        "x-denokv-version": "3",
+        "x-denokv-database-id": await databaseIdOf(cluster.config.clusterId),
+      };
+      await (await cluster.fetch(1, "/kv/atomic_write", { method: "POST", headers, body: bytesOf(SET_A) }))
+        .bytes();
+    }
+    await cluster.stop(1);
+    const { out } = await run("log", dataDirectory, "--json");
+    const identities = [...out.matchAll(/"identity": ?"(\w+)"/g)].map(([, name]) => name);
+    assertEquals(identities.slice(-3), [ADMIN.name, GUEST.name, SHOP.name]);
+  },
+);

@@ -1,0 +1,82 @@
+/** A running node that rejects a connection or a token is diagnosed as such. */
+import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { statusTable } from "../../src/cli/commands/cluster/status_command.ts";
+import { connect, DraftyClient, UnreachableError } from "../../src/client/mod.ts";
+import { clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
+import { explainCluster } from "../../src/diagnostics/explain/explanation.ts";
+import { clusterStatuses, statusesOf } from "../../src/diagnostics/explain/node_status.ts";
+import { AskedNode } from "../../src/diagnostics/overview/polled_node.ts";
+import { pictureOf } from "../../src/diagnostics/overview/overview_builder.ts";
+import { PatientTime, SocketTime } from "../client/fake_time.ts";
+import { testOnLoopback } from "../node/loopback.ts";
+import { HttpCluster } from "./http_node.ts";
+import { writeTokens } from "./token_files.ts";
+
+const TIMEOUT_MS = 60_000;
+
+for (const limit of ["clientConnections", "connectionsPerAddress"]) {
+  testOnLoopback(`a node at its ${limit} limit reports that and executes nothing`, async () => {
+    await using cluster = new HttpCluster(1);
+    const { config, servers } = cluster;
+    await cluster.start(1, { config: { ...config, limits: { ...config.limits, [limit]: 1 } } });
+    await using store = await connect({ servers, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: TIMEOUT_MS });
+    // A connection with a watch is never evicted.
+    const { version } = await store.put("watched", "1");
+    await store.put("watched", "2");
+    const watch = store.watch({ keys: ["watched"] }, { after: version })[Symbol.asyncIterator]();
+    await watch.next();
+
+    const platform = new PatientTime();
+    const options = { platform, timeoutMs: 300 };
+    using client = new DraftyClient({ servers, ...options });
+    for (const value of ["small", "x".repeat(500_000)]) {
+      const error = await assertRejects(() => platform.during(client.put("key", value)), UnreachableError);
+      assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
+    }
+    const [status] = await platform.during(
+      clusterStatuses(servers.map((address) => ({ node: 1, address })), options),
+    );
+    assertEquals([status?.reachable, status?.rejection], [true, "tooManyConnections"]);
+    assert(!await store.get("key"));
+    await watch.return?.();
+  });
+}
+
+testOnLoopback("a leader or follower that rejects the token is not shown as down", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const directory = cleanup.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+  await using cluster = new HttpCluster(2);
+  const targets = cluster.servers.map((address, index) => ({ node: index + 1, address }));
+  for (const { node } of targets) {
+    const tokensFile = `${directory}/${node}.toml`;
+    await writeTokens(
+      tokensFile,
+      ["both", `only-${node}`].map((token) => ({ name: token, role: "admin", token })),
+    );
+    await cluster.start(node, { config: { ...cluster.config, tokensFile } });
+  }
+  using admin = new DraftyClient({ servers: cluster.servers, token: "both", timeoutMs: TIMEOUT_MS });
+  await admin.put("key", "value");
+
+  for (const accepting of [1, 2]) {
+    const options = { token: `only-${accepting}`, timeoutMs: TIMEOUT_MS, platform: new SocketTime() };
+    const expected = targets.map(({ node }) => node === accepting ? null : "unauthenticated");
+    const reports = await clusterReports(targets, options);
+    assertNotMatch(explainCluster(reports).join(" "), /not answer at|is gone|have to reach/);
+
+    const statuses = await statusesOf(reports, options);
+    assertEquals(statuses.map(({ rejection }) => rejection), expected);
+    assert(statuses.every(({ reachable }) => reachable));
+    assertStringIncludes(statusTable(statuses, { columns: 200, isColourful: false }), "token rejected");
+
+    const nodes = targets.map((target) =>
+      cleanup.adopt(new AskedNode(target, options), (node) => node.close())
+    );
+    await Promise.all(nodes.map((node) => node.ask()));
+    const dashboard = pictureOf(nodes, { atMs: 0, wallMs: 0, configured: [1, 2], earlier: [] });
+    assertEquals(dashboard.nodes.map(({ rejection }) => rejection), expected);
+    // A busy machine can cause an election at any time.
+    const leader = nodes[accepting - 1]?.answer?.report.leader;
+    assertEquals([dashboard.leader, dashboard.verdict.mood], [leader, leader === 0 ? "down" : "uneasy"]);
+  }
+});

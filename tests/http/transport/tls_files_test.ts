@@ -1,0 +1,93 @@
+/** Real nodes whose files for TLS change under them. */
+import { fileURLToPath } from "node:url";
+import { assertEquals, assertMatch } from "@std/assert";
+import { TlsFiles } from "../../../bench/tls_files.ts";
+import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
+import { parseClusterConfig } from "../../../src/config/mod.ts";
+import { databaseIdOf } from "../../../src/http/kv_connect/mod.ts";
+import { startNode } from "../../../src/server/mod.ts";
+import type { Log } from "../../../src/node/mod.ts";
+import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
+import { testOnProcesses } from "../../chaos/registration.ts";
+import { eventually, PATIENCE_MS } from "../../chaos/waiting.ts";
+import { bytesOf, SET_A } from "../test_server.ts";
+import { writeTokens } from "../token_files.ts";
+
+const HOST = "127.0.0.1";
+
+testOnProcesses("a node hands on writes of Deno KV although its new ca.pem cannot be used", async () => {
+  await using stack = new AsyncDisposableStack();
+  const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
+  stack.defer(() => Deno.removeSync(folder, { recursive: true }));
+  const tls = new TlsFiles(folder);
+  await tls.addAuthority();
+  await tls.certify(2);
+  const ports = freePorts(HOST, 6);
+  const nodes = [1, 2].map((id) => {
+    const [peer, client, http] = ports.slice(3 * id - 3);
+    return `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
+  });
+  const config = parseClusterConfig(`[cluster]\nid = "local"\n${tls.table}${nodes.join("")}`, "the test");
+  const levels: unknown[] = [];
+  const log: Log = (line, details) => {
+    if (line.includes("goes on with the certificate")) levels.push(details?.level);
+  };
+  for (const node of [1, 2]) {
+    const running = await startNode({
+      config,
+      node,
+      dataDirectory: `${folder}/${node}`,
+      isNewCluster: true,
+      log,
+    });
+    stack.defer(() => running.stop());
+  }
+  using client = Deno.createHttpClient({ caCerts: [tls.ca] });
+  Deno.writeTextFileSync(`${folder}/tls/ca.pem`, "");
+  await eventually("both nodes to keep their certificates", PATIENCE_MS, () => levels.length >= 2);
+  assertEquals(new Set(levels), new Set(["warn"]));
+  const headers = {
+    authorization: "Bearer any",
+    "x-denokv-version": "3",
+    "x-denokv-database-id": await databaseIdOf("local"),
+  };
+  // One of the two does not lead.
+  for (const port of [ports[2], ports[5]]) {
+    const url = `https://localhost:${port}/kv/atomic_write`;
+    const response = await fetch(url, { method: "POST", headers, body: bytesOf(SET_A), client });
+    const text = await response.text();
+    assertEquals(response.status, 200, text);
+  }
+});
+
+testOnProcesses("a node follows its relative files when the program goes to another directory", async () => {
+  using stack = new DisposableStack();
+  const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
+  stack.defer(() => Deno.removeSync(folder, { recursive: true }));
+  const tls = new TlsFiles(folder);
+  await tls.addAuthority();
+  await tls.certify(1);
+  await writeTokens(`${folder}/tokens.toml`, [{ name: "shop", role: "write", token: "taken back" }]);
+  const access = '[access]\ntokens = "tokens.toml"\n';
+  const toml = `${clusterToml(1, freePorts(HOST, 2))}\n${tls.table.replaceAll(`${folder}/`, "")}${access}`;
+  // In a process of its own: the tests of other files share the directory of this one.
+  const program = `
+    import { parseClusterConfig, startNode } from "${import.meta.resolve("../../../mod.ts")}";
+    const [tokens, certificate] = [Promise.withResolvers(), Promise.withResolvers()];
+    const log = (line) => {
+      if (/ again: |tokens of before/.test(line)) tokens.resolve(line);
+      if (/uses its new|certificate that it had/.test(line)) certificate.resolve(line);
+    };
+    const config = parseClusterConfig(${JSON.stringify(toml)}, "the test");
+    const node = await startNode({ config, node: 1, dataDirectory: "1", log });
+    Deno.chdir("tls");
+    Deno.writeTextFileSync("../tokens.toml", "");
+    Deno.writeTextFileSync("ca.pem", "\\n", { append: true });
+    console.log(await tokens.promise, await certificate.promise);
+    await node.stop();`;
+  const args = ["eval", "--config", fileURLToPath(import.meta.resolve("../../../deno.json")), program];
+  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: folder, signal }).output();
+  const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
+  assertMatch(text, /again: 0 tokens node 1 uses its new certificate/);
+});

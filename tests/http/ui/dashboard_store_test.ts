@@ -1,0 +1,71 @@
+/** What the page reads and does, asked as the page asks it. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { connect } from "../../../src/client/mod.ts";
+import { shownValue } from "../../../src/http/ui/entry_preview.ts";
+import { testOnLoopback } from "../../node/loopback.ts";
+import { HttpNode } from "../http_node.ts";
+
+testOnLoopback("keys are shown as people write them, page by page, and changes as they happen", async () => {
+  await using node = await HttpNode.start();
+  await using store = await connect(`127.0.0.1:${node.clientPort}`);
+  const shop = store.database("shop");
+  for (let i = 0; i < 60; i++) await shop.put(["users", i], `user ${i}`);
+  await store.put(Uint8Array.of(0, 255), "bytes");
+
+  const read = async (path: string) => JSON.parse((await node.get(path)).text);
+  const spaces: { space: string; pairCount: number }[] = await read("/page/databases");
+  assertEquals(spaces.map(({ space, pairCount }) => [space, pairCount]), [["", 1], ["shop", 60]]);
+  assertEquals((await read("/page/keys")).pairs[0], { key: "bytes 00ff", value: "bytes", ttlMs: null });
+
+  const prefix = encodeURIComponent('["users"]');
+  const first = await read(`/page/keys?database=shop&prefix=${prefix}`);
+  assertEquals(first.pairs[1], { key: '[ "users", 1 ]', value: '"user 1"', ttlMs: null });
+  const second = await read(`/page/keys?database=shop&prefix=${prefix}&from=${first.next}`);
+  assertEquals([first.pairs.length, second.pairs.length, second.next], [50, 10, ""]);
+  assertMatch((await node.get("/page/keys?database=shop&prefix=users")).text, /tuples/);
+
+  const { version } = await shop.put(["users", 1], "ada");
+  await shop.delete(["users", 2]);
+  const before = (BigInt(`0x${version}`) - (1n << 16n)).toString(16).padStart(20, "0");
+  assertEquals((await read(`/page/changes?database=shop&after=${before}`)).changes, [
+    { kind: "set", key: '[ "users", 1 ]', value: '"ada"' },
+    { kind: "deleted", key: '[ "users", 2 ]', value: "" },
+  ]);
+});
+
+testOnLoopback("only the page's own code can make the node do something", async () => {
+  await using node = await HttpNode.start();
+  const post = (headers: Record<string, string>, wish: unknown) =>
+    node.fetch("/page/snapshot", { method: "POST", headers, body: JSON.stringify(wish) });
+  const foreign = await post({}, { node: 1 });
+  assertEquals([foreign.status, await foreign.text()], [400, "the header x-drafty-page is missing\n"]);
+  const wrong = await post({ "x-drafty-page": "yes" }, { node: "1" });
+  assertEquals([wrong.status, await wrong.text()], [400, 'node is "1"; give a whole number\n']);
+  const own = await post({ "x-drafty-page": "yes" }, { node: 1 });
+  assertMatch(await own.text(), /Node 1 has a snapshot up to entry \d+/);
+});
+
+testOnLoopback("requests that need no CORS preflight never reach the store", async () => {
+  await using node = await HttpNode.start();
+  const dashboard = ["databases", "keys?prefix=a", "changes?prefix=a", "snapshot"].map((name) =>
+    `/page/${name}`
+  );
+  for (const path of [...dashboard, "/", "/kv/snapshot_read", "/kv/watch", "/db/a/kv/atomic_write"]) {
+    for (const method of ["GET", "HEAD", "POST", "OPTIONS"]) {
+      // Browsers add Basic credentials from a URL without a preflight.
+      for (const headers of [[], [["authorization", "Basic YTpi"]]]) {
+        const response = await node.fetch(path, { method, headers });
+        await response.body?.cancel();
+        assertMatch(`${response.status}`, /^40[0145]$/, `${method} ${path}`);
+        assertEquals(response.headers.get("access-control-allow-origin"), null);
+      }
+    }
+  }
+});
+
+Deno.test("a long text is shown as text, and as cut, however many bytes its characters have", () => {
+  for (const character of ["x", "я", "漢", "🦕"]) {
+    const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
+    assertMatch(shownValue({ value, encoding: "bytes" }), new RegExp(`^\\.(${character})+.?…$`));
+  }
+});

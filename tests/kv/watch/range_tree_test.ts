@@ -1,0 +1,66 @@
+/** The tree of watched ranges finds what a plain list finds, and stays flat whatever the order of the ranges. */
+import { assert, assertEquals } from "@std/assert";
+import fc from "../../../tools/fast_check.ts";
+import { isBetween } from "../../../packraft/bytes/byte_order.ts";
+import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../../src/kv/watch/range_tree.ts";
+
+/** Few and short, so that bounds are often equal, and often empty. */
+const anyKey = fc.uint8Array({ maxLength: 2, max: 3 });
+
+Deno.test("a key is found in exactly those ranges that have it, while ranges come and go", () => {
+  const step = fc.oneof(
+    { weight: 2, arbitrary: fc.record({ from: anyKey, before: anyKey }) },
+    { weight: 1, arbitrary: fc.nat() },
+  );
+  fc.assert(fc.property(fc.array(fc.tuple(step, anyKey), { maxLength: 150, size: "max" }), (steps) => {
+    const tree = new RangeTree<number>();
+    const nodes: RangeNode<number>[] = [];
+    for (const [at, [change, key]] of steps.entries()) {
+      if (typeof change !== "number") nodes.push(tree.add(change, at));
+      else for (const node of nodes.splice(change % (nodes.length + 1), 1)) tree.remove(node);
+      const [found, all]: [number[], number[]] = [[], []];
+      tree.forEachAt(key, (value) => found.push(value));
+      tree.forEach((value) => all.push(value));
+      const having = nodes.filter(({ from, before }) => isBetween(key, from, before));
+      assertEquals(found.sort((a, b) => a - b), having.map(({ value }) => value));
+      assertEquals(all.sort((a, b) => a - b), nodes.map(({ value }) => value));
+      assertEquals(tree.isEmpty, nodes.length === 0);
+    }
+  }));
+});
+
+Deno.test("disjoint() keeps every key of the ranges, in exactly one", () => {
+  const anyRange = fc.record({ from: anyKey, before: anyKey }).filter(({ from, before }) =>
+    isBetween(from, from, before)
+  );
+  fc.assert(fc.property(fc.array(anyRange), anyKey, (ranges, key) => {
+    const countIn = (some: readonly KeyRange[]) =>
+      some.filter(({ from, before }) => isBetween(key, from, before)).length;
+    assertEquals(countIn(disjoint(ranges)), Math.min(1, countIn(ranges)));
+  }));
+});
+
+const COUNT = 4_096;
+const ORDERS: Readonly<Record<string, (at: number) => number>> = {
+  rising: (at) => at,
+  falling: (at) => COUNT - at,
+  equal: () => 1,
+  "from both ends inwards": (at) => at % 2 === 0 ? at : 2 * COUNT - at,
+};
+
+for (const [order, firstAt] of Object.entries(ORDERS)) {
+  Deno.test(`the tree stays flat when the ranges are ${order}, and when most of them go`, () => {
+    const tree = new RangeTree<number>();
+    const nodes = Array.from({ length: COUNT }, (_, at) => {
+      const from = Uint8Array.of(firstAt(at) >> 8, firstAt(at));
+      return tree.add({ from, before: new Uint8Array() }, at);
+    });
+    const assertFlat = (left: readonly RangeNode<number>[]) => {
+      const height = Math.max(...left.map((node) => node.height));
+      assert(height <= 1.45 * Math.log2(left.length + 2), `${left.length} ranges stand ${height} high`);
+    };
+    assertFlat(nodes);
+    for (const node of nodes.filter(({ value }) => value % 100 !== 0)) tree.remove(node);
+    assertFlat(nodes.filter(({ value }) => value % 100 === 0));
+  });
+}

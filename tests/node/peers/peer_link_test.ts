@@ -1,0 +1,301 @@
+import { assertEquals, assertMatch } from "@std/assert";
+import { PeerLink, type PeerLinkOptions } from "../../../src/node/peers/peer_link.ts";
+import { HOST, pause, PLATFORM, testOnLoopback, until } from "../loopback.ts";
+
+/** A peer that writes down what comes on each connection. */
+class Peer implements AsyncDisposable {
+  readonly connections: { bytes: number[]; count: number; isClosed: boolean }[] = [];
+  readonly losses: { readonly reason: string; readonly count: number }[] = [];
+  readonly #listener = Deno.listen({ hostname: HOST, port: 0 });
+  readonly #open: Deno.TcpConn[] = [];
+  readonly #links: PeerLink[] = [];
+  /** Resolves to when a stopped peer reads on. */
+  reads: Promise<void> = Promise.resolve();
+  pauseMs = 0;
+
+  constructor() {
+    void this.#acceptAll();
+  }
+
+  get port(): number {
+    return this.#listener.addr.port;
+  }
+
+  link(options: Partial<PeerLinkOptions> = {}): PeerLink {
+    const link = new PeerLink({
+      host: HOST,
+      port: this.port,
+      platform: PLATFORM,
+      lingerMs: 0,
+      stallMs: 1_000,
+      maxQueuedBytes: 64 * 1024 * 1024,
+      onLoss: (reason, count) => this.losses.push({ reason, count }),
+      ...options,
+    });
+    this.#links.push(link);
+    return link;
+  }
+
+  get received(): number {
+    return this.connections.reduce((sum, { count }) => sum + count, 0);
+  }
+
+  async #acceptAll(): Promise<void> {
+    try {
+      for (;;) void this.#serve(await this.#listener.accept());
+    } catch {
+      // The listener is closed.
+    }
+  }
+
+  async #serve(connection: Deno.TcpConn): Promise<void> {
+    const seen = { bytes: [] as number[], count: 0, isClosed: false };
+    this.connections.push(seen);
+    this.#open.push(connection);
+    const buffer = new Uint8Array(256 * 1024);
+    try {
+      for (;;) {
+        await this.reads;
+        if (this.pauseMs > 0) await pause(this.pauseMs);
+        const count = await connection.read(buffer);
+        if (count === null) break;
+        seen.count += count;
+        if (seen.bytes.length < 100) seen.bytes.push(...buffer.subarray(0, Math.min(count, 100)));
+      }
+    } catch {
+      // Reset, or closed at the end of the test.
+    }
+    seen.isClosed = true;
+  }
+
+  closeConnections(): void {
+    for (const connection of this.#open.splice(0)) connection.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const link of this.#links) link.close();
+    for (const resource of [this.#listener, ...this.#open]) {
+      try {
+        resource.close();
+      } catch {
+        // The test has closed it.
+      }
+    }
+    await pause(10); // what was under way ends
+  }
+}
+
+/** A port that nobody listens on. */
+function closedPort(): number {
+  using listener = Deno.listen({ hostname: HOST, port: 0 });
+  return listener.addr.port;
+}
+
+function frame(value: number): Uint8Array {
+  return new Uint8Array([value]);
+}
+
+testOnLoopback("PeerLink.send() without a linger closes the connection after what was queued", async () => {
+  await using peer = new Peer();
+  const link = peer.link();
+  for (let i = 1; i <= 3; i++) link.send(frame(i));
+  await until(() => peer.connections[0]?.isClosed === true, "the first connection is closed");
+  link.send(frame(4));
+  await until(() => peer.connections[1]?.isClosed === true, "the second connection is closed");
+  assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2, 3], [4]]);
+  assertEquals(peer.losses, []);
+});
+
+testOnLoopback(
+  "PeerLink.send() uses a lingering connection again, and closes it when nothing follows",
+  async () => {
+    await using peer = new Peer();
+    const link = peer.link({ lingerMs: 100 });
+    for (let i = 1; i <= 4; i++) {
+      link.send(frame(i));
+      await pause(10);
+    }
+    await until(() => peer.connections[0]?.isClosed === true, "it is closed after the linger");
+    assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2, 3, 4]]);
+  },
+);
+
+testOnLoopback("PeerLink loses no message that comes just when the linger ends", async () => {
+  await using peer = new Peer();
+  const link = peer.link({ lingerMs: 2 });
+  const count = 60;
+  for (let i = 0; i < count; i++) {
+    link.send(frame(i));
+    // Around the end of the linger, before and after it.
+    const untilMs = performance.now() + 1 + (i % 20) / 10;
+    do await pause(0); while (performance.now() < untilMs);
+  }
+  await until(() => peer.received === count, `${count} messages arrive`);
+  assertEquals(peer.connections.flatMap(({ bytes }) => bytes), Array.from({ length: count }, (_, i) => i));
+  assertEquals(peer.losses, []);
+});
+
+testOnLoopback(
+  "PeerLink drops what it cannot deliver, says so, and delivers again when the peer is there",
+  async () => {
+    await using peer = new Peer();
+    const port = closedPort();
+    const link = peer.link({ port });
+    link.send(frame(1));
+    link.send(frame(2));
+    await until(() => peer.losses.length > 0, "the loss is told");
+    assertEquals(peer.losses.map(({ count }) => count), [2]);
+    assertMatch(peer.losses[0]?.reason ?? "", /refused/i);
+    using listener = Deno.listen({ hostname: HOST, port });
+    link.send(frame(3));
+    using connection = await listener.accept();
+    const buffer = new Uint8Array(8);
+    assertEquals([await connection.read(buffer), buffer[0]], [1, 3]);
+  },
+);
+
+testOnLoopback(
+  "PeerLink gives up on a peer that takes nothing, and counts what was being written as lost",
+  async () => {
+    await using peer = new Peer();
+    const stopped = Promise.withResolvers<void>();
+    peer.reads = stopped.promise;
+    // The limit holds for connecting too, and on a busy machine it takes long to copy so many bytes before that.
+    const link = peer.link({ stallMs: 1_500 });
+    for (let i = 0; i < 8; i++) link.send(new Uint8Array(4 * 1024 * 1024));
+    await until(() => peer.losses.length > 0, "the stall is noticed");
+    assertEquals(peer.losses, [{ reason: "took no bytes for 1500 ms", count: 8 }]);
+    stopped.resolve();
+  },
+);
+
+testOnLoopback(
+  "PeerLink does not give up on a slow peer: what counts is whether it takes anything",
+  async () => {
+    await using peer = new Peer();
+    peer.pauseMs = 25;
+    const link = peer.link({ stallMs: 1_500 });
+    const bytes = 24 * 1024 * 1024;
+    const startMs = performance.now();
+    link.send(new Uint8Array(bytes));
+    await until(() => peer.received === bytes || peer.losses.length > 0, "all of it arrives", 60_000);
+    const tookMs = performance.now() - startMs;
+    assertEquals(peer.losses, []);
+    assertEquals(tookMs > 1_500, true, `took ${tookMs} ms: too quick to show anything`);
+  },
+);
+
+testOnLoopback(
+  "PeerLink.send() takes a new connection when the peer has closed the old one: nothing is lost on it",
+  async () => {
+    await using peer = new Peer();
+    const link = peer.link({ lingerMs: 60_000 });
+    link.send(frame(1));
+    await until(() => peer.received === 1, "the first message arrives");
+    peer.closeConnections();
+    await pause(20);
+    link.send(frame(2));
+    await until(() => peer.received === 2, "the second message arrives");
+    assertEquals([peer.connections.length, peer.losses], [2, []]);
+  },
+);
+
+testOnLoopback(
+  "PeerLink.send() takes a new connection when nothing was heard from the peer for a while",
+  async () => {
+    await using peer = new Peer();
+    const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
+    link.send(frame(1));
+    await pause(900);
+    link.heard();
+    link.send(frame(2));
+    await pause(900);
+    link.send(frame(3));
+    await until(() => peer.received === 3, "all messages arrive");
+    assertEquals(peer.connections.map(({ bytes }) => bytes), [[1, 2], [3]]);
+    assertEquals(peer.losses, []);
+  },
+);
+
+testOnLoopback("PeerLink.send() renews an old connection, if nothing was sent for a moment", async () => {
+  await using peer = new Peer();
+  const link = peer.link({ lingerMs: 60_000, stallMs: 600 });
+  for (let i = 1; i <= 15; i++) {
+    link.heard();
+    link.send(frame(i));
+    await pause(300);
+  }
+  await until(() => peer.received === 15, "all messages arrive");
+  assertEquals(
+    peer.connections.length > 1 && peer.connections.length <= 3,
+    true,
+    `${peer.connections.length}`,
+  );
+  assertEquals(peer.losses, []);
+});
+
+testOnLoopback("PeerLink.send() renews a connection with TLS twelve times less often", async () => {
+  await using peer = new Peer();
+  let nowMs = 0;
+  const link = peer.link({
+    lingerMs: 1e9,
+    platform: {
+      now: () => nowMs,
+      after: () => () => {},
+      connect: (host, port, { opened, failed }) =>
+        PLATFORM.connect(host, port, {
+          failed,
+          opened: (stream) => opened(Object.assign(stream, { proof: { name: undefined, problem: "" } })),
+        }),
+    },
+  });
+  for (const atMs of [0, 6_000, 59_000, 61_000]) {
+    nowMs = atMs;
+    link.heard();
+    const count = peer.received;
+    link.send(frame(1));
+    await until(() => peer.received > count, "it arrives");
+    await pause(5); // so that the write is over here, too
+  }
+  assertEquals(peer.connections.map(({ count }) => count), [3, 1]);
+});
+
+testOnLoopback("PeerLink.send() drops what exceeds the bound of its queue, and says so", async () => {
+  await using peer = new Peer();
+  const link = peer.link({ maxQueuedBytes: 10 });
+  link.send(new Uint8Array(6));
+  link.send(new Uint8Array(5));
+  link.send(new Uint8Array(4));
+  await until(() => peer.connections[0]?.isClosed === true, "what fits is sent");
+  assertEquals([peer.received, peer.losses], [10, [{ reason: "6 B wait to be sent already", count: 1 }]]);
+});
+
+testOnLoopback("PeerLink.close() ends a linger, and a closed link sends nothing", async () => {
+  await using peer = new Peer();
+  const link = peer.link({ lingerMs: 60_000 });
+  link.send(frame(1));
+  await until(() => peer.received === 1, "the message arrives");
+  link.close();
+  await until(() => peer.connections[0]?.isClosed === true, "the connection is closed");
+  link.send(frame(2));
+  link.close();
+  await pause(20);
+  assertEquals([peer.connections.length, peer.received, peer.losses], [1, 1, []]);
+});
+
+testOnLoopback("PeerLink.close() ends a stalled write and connecting, without a word of loss", async () => {
+  await using peer = new Peer();
+  const stopped = Promise.withResolvers<void>();
+  peer.reads = stopped.promise;
+  const stalled = peer.link({ stallMs: 60_000 });
+  stalled.send(new Uint8Array(32 * 1024 * 1024));
+  await until(() => peer.connections.length === 1, "it is connected");
+  await pause(20);
+  stalled.close();
+  const connecting = peer.link({ stallMs: 60_000 });
+  connecting.send(frame(1));
+  connecting.close();
+  stopped.resolve();
+  await pause(20);
+  assertEquals(peer.losses, []);
+});

@@ -1,0 +1,34 @@
+/** Courtesy: there is a kind word for every message (src/observability/log/courtesy.ts). */
+import { assert, assertEquals } from "@std/assert";
+import type { PeerMessage } from "../../../packraft/mod.ts";
+import { politePeerMessage, politeRequest, politeResponse } from "../../../src/observability/log/courtesy.ts";
+import { VALID_VECTORS } from "../../packraft/vectors.ts";
+
+for (const { name, packet } of VALID_VECTORS) {
+  Deno.test(`there is a courteous sentence for ${name}`, () => {
+    const sentence = packet.family === "peer"
+      ? politePeerMessage(packet.message)
+      : packet.family === "request"
+      ? politeRequest(packet.message)
+      : politeResponse(packet.message);
+    assert(/^\S.{3,}\S$/s.test(sentence), sentence);
+  });
+}
+
+Deno.test("the tone of the originals is kept", () => {
+  const vote = { term: 3, lastLogIndex: 9, lastLogTerm: 2 };
+  const answer = { term: 3, requestTerm: 3, voteGranted: false, configurationIndex: 0 };
+  const messages: [PeerMessage, string][] = [
+    [{ type: "RequestVoteRequest", ...vote, isTransfer: false }, "Can I count on your vote in term 3?"],
+    [
+      { type: "RequestVoteResponse", ...answer, refusal: "alreadyVoted" },
+      "I'm sorry, I have already voted for another node in this term.",
+    ],
+  ];
+  for (const [message, sentence] of messages) assertEquals(politePeerMessage(message), sentence);
+  assertEquals(politeResponse({ type: "PutResponse", index: 4 }), "Aye aye, cap'n!");
+  assertEquals(
+    politeResponse({ type: "RedirectResponse", leader: 2, host: "h", clientPort: 1 }),
+    "I am not the leader. The last leader I heard from is node 2.",
+  );
+});

@@ -1,0 +1,150 @@
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { concat } from "@std/bytes";
+import fc from "../../../tools/fast_check.ts";
+import {
+  ByteReader,
+  decodeMembership,
+  encodeMembership,
+  MAX_CLUSTER_UID_BYTES,
+  MAX_HOST_BYTES,
+  MAX_MEMBERS,
+  MAX_PORT,
+  type Member,
+  MEMBERS,
+  MEMBERSHIP,
+  type Membership,
+  PackraftError,
+  type PackraftErrorCode,
+} from "../../../packraft/mod.ts";
+import { valuesOf } from "../arbitraries.ts";
+import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../vectors.ts";
+
+const MEMBER: Member = {
+  id: 1,
+  host: "127.0.0.1",
+  peerPort: 7001,
+  clientPort: 9001,
+  role: "voter",
+  life: 0,
+  admission: 0,
+};
+
+/** Of members that are alike in all but their ids. */
+function membershipOf(...ids: number[]): Membership {
+  return of(ids.map((id) => ({ ...MEMBER, id })));
+}
+
+function of(members: readonly Member[]): Membership {
+  return { clusterUid: "", hasAddresses: false, members };
+}
+
+/** Without a uid: its length, whether the log places the members, and their number. */
+const HEAD_BYTES = 3;
+
+function assertRefused(data: Uint8Array, code: PackraftErrorCode, message: string): void {
+  const error = assertThrows(() => decodeMembership(data), PackraftError);
+  assertEquals([error.code, error.message], [code, message]);
+}
+
+/** Lists that may stand in a log: ids from 1, each once, the smallest first. */
+const MEMBER_LISTS = (valuesOf(MEMBERS.shape) as fc.Arbitrary<Member[]>).map((members) => {
+  const byId = new Map(members.map((member) => [member.id, member]));
+  byId.delete(0);
+  return [...byId.values()].sort((a, b) => a.id - b.id);
+});
+
+Deno.test("decodeMembership() gives the members as encodeMembership() wrote them, whatever they are", () => {
+  let memberCount = 0;
+  fc.assert(fc.property(MEMBER_LISTS, (members) => {
+    memberCount += members.length;
+    assertEquals(decodeMembership(encodeMembership(of(members))), of(members));
+  }));
+  assert(memberCount > 100, `only ${memberCount} members were tried`);
+});
+
+Deno.test("decodeMembership() takes as many members as there may be, with the longest hosts and the largest numbers", () => {
+  const members = Array.from({ length: MAX_MEMBERS }, (_, i): Member => ({
+    id: Number.MAX_SAFE_INTEGER - MAX_MEMBERS + 1 + i,
+    host: "h".repeat(MAX_HOST_BYTES),
+    peerPort: MAX_PORT,
+    clientPort: MAX_PORT,
+    role: i % 2 === 0 ? "voter" : "learner",
+    life: Number.MAX_SAFE_INTEGER,
+    admission: Number.MAX_SAFE_INTEGER,
+  }));
+  const whole = { clusterUid: "f".repeat(MAX_CLUSTER_UID_BYTES), hasAddresses: true, members };
+  assertEquals(decodeMembership(encodeMembership(whole)), whole);
+  assertEquals(decodeMembership(encodeMembership(of([]))), of([]));
+});
+
+Deno.test("too many members are neither encoded nor decoded", () => {
+  const ids = Array.from({ length: MAX_MEMBERS + 1 }, (_, i) => i + 1);
+  const error = assertThrows(() => encodeMembership(membershipOf(...ids)), PackraftError);
+  assertEquals([error.code, error.message], ["limitExceeded", "members: list of 17 exceeds 16"]);
+
+  const sixteen = encodeMembership(membershipOf(...ids.slice(0, -1)));
+  const one = encodeMembership(membershipOf(17)).subarray(HEAD_BYTES);
+  assertRefused(
+    concat([Uint8Array.of(0, 0, 17), sixteen.subarray(HEAD_BYTES), one]),
+    "limitExceeded",
+    "members: list of 17 exceeds 16",
+  );
+});
+
+Deno.test("decodeMembership() refuses ids that do not ascend, a doubled one and 0", () => {
+  assertEquals(decodeMembership(encodeMembership(membershipOf(1, 2, 9))), membershipOf(1, 2, 9));
+  assertRefused(encodeMembership(membershipOf(2, 1)), "invalidValue", "member 1 does not follow 2");
+  assertRefused(encodeMembership(membershipOf(1, 3, 2)), "invalidValue", "member 2 does not follow 3");
+  assertRefused(encodeMembership(membershipOf(4, 4)), "invalidValue", "member 4 does not follow 4");
+  assertRefused(encodeMembership(membershipOf(0)), "invalidValue", "member 0 does not follow 0");
+  assertRefused(encodeMembership(membershipOf(0, 1)), "invalidValue", "member 0 does not follow 0");
+});
+
+Deno.test("decodeMembership() refuses bytes behind the last member", () => {
+  const data = encodeMembership(membershipOf(1, 2));
+  assertRefused(concat([data, Uint8Array.of(0)]), "trailingBytes", "members are followed by 1 B");
+  assertRefused(concat([data, data]), "trailingBytes", `members are followed by ${data.length} B`);
+  assertRefused(Uint8Array.of(0, 0, 0, 0, 0), "trailingBytes", "members are followed by 1 B");
+});
+
+Deno.test("decodeMembership() refuses a list that ends early, wherever it does", () => {
+  const data = encodeMembership(membershipOf(1, 300));
+  for (let length = 0; length < data.length; length++) {
+    const error = assertThrows(() => decodeMembership(data.subarray(0, length)), PackraftError);
+    // With very few bytes it is the count that is too large for them.
+    assert(["truncated", "limitExceeded"].includes(error.code), `${length} B: ${error.code}`);
+  }
+});
+
+Deno.test("decodeMembership() refuses a role that is not defined, and says which member's field", () => {
+  const data = encodeMembership(membershipOf(1));
+  data[data.length - 5] = 2; // behind it come its life, its admission, no endpoints and no levels
+  assertRefused(data, "invalidValue", "members: role: tag 2 is not below 2 (voter, learner)");
+});
+
+for (const { name, membership, bytes } of MEMBERSHIP_VECTORS) {
+  Deno.test(`encodeMembership() and decodeMembership() agree with the vector: ${name}`, () => {
+    assertEquals(encodeMembership(membership).toHex(), bytes.toHex());
+    assertEquals(decodeMembership(bytes), membership);
+  });
+}
+
+Deno.test("the vector with a configuration entry carries members that can be read", () => {
+  const found = VALID_VECTORS.flatMap(({ packet: { message } }) =>
+    message.type === "AppendEntriesRequest" ? message.entries : []
+  ).filter(({ kind }) => kind === "configuration");
+  assertEquals(found.map(({ data }) => decodeMembership(data).members.map(({ id }) => id)), [[1, 2, 3, 4]]);
+});
+
+Deno.test("all lists of members in the vectors ascend, as senders make them", () => {
+  const lists = VALID_VECTORS.flatMap(({ packet: { message } }) => {
+    if (message.type === "MembersResponse") return [message.members];
+    if (message.type === "ExplainResponse") return [message.configuration.members];
+    return message.type === "RejoinResponse" ? message.configurations.map(({ members }) => members) : [];
+  });
+  assert(lists.length > 5);
+  for (const members of lists) {
+    const data = encodeMembership(of(members));
+    assertEquals(decodeMembership(data), MEMBERSHIP.read(new ByteReader(data)));
+  }
+});

@@ -1,0 +1,166 @@
+/** A state machine that wants to be told when something is due is told, though nobody writes. */
+import { assert, assertEquals } from "@std/assert";
+import {
+  type EntryPlace,
+  type LoggedTime,
+  ReplicatedState,
+  type StateMachine,
+} from "../../src/state_machine/mod.ts";
+import { Replica } from "../../src/replica/mod.ts";
+import { type ClockJump, ClockJumpDetector, formatClockJump } from "../../src/replica/clock_jumps.ts";
+import { forgetfulStorage } from "./memory_storage.ts";
+import { raftOptionsOf } from "./options.ts";
+
+const NOON_MS = Date.UTC(2026, 0, 1, 12);
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
+
+/** Notes when it was told, and wants to be told again. */
+class Sleeper implements StateMachine {
+  readonly name = "sleeper";
+  readonly sizeBytes = 0;
+  readonly digest = 0;
+  readonly told: EntryPlace[] = [];
+  due: LoggedTime | undefined;
+
+  apply(): Uint8Array {
+    return new Uint8Array();
+  }
+
+  passTime(place: EntryPlace): void {
+    this.told.push(place);
+    this.due = undefined;
+  }
+
+  query(): Uint8Array[] {
+    return [];
+  }
+
+  capture(): Uint8Array[] {
+    return [];
+  }
+
+  restore(): void {}
+}
+
+function clusterOfOne() {
+  const machine = new Sleeper();
+  const clock = { aheadMs: 0 };
+  const jumps: ClockJump[] = [];
+  const options = {
+    raft: raftOptionsOf([1]),
+    storage: forgetfulStorage({ append: () => {}, sync: () => {} }),
+    store: new ReplicatedState(machine),
+    clusterId: "drafty",
+    maxPendingRequests: 10,
+    maxUncommittedBatches: 2,
+    snapshotAfterBytes: 1_000_000,
+    snapshotChunkBytes: 1_000,
+  };
+  const replica = new Replica<string, ReplicatedState<Sleeper>>(
+    options,
+    { send: () => {}, answer: () => {}, tell: (event) => event.kind === "clockJump" && jumps.push(event) },
+    0,
+  );
+  let nowMs = 0;
+  /** Wakes it when it wants to be, and no sooner. */
+  const pass = (ms: number) => {
+    const endMs = nowMs + ms;
+    while (nowMs < endMs) {
+      nowMs = Math.min(endMs, Math.max(nowMs + 0.1, replica.nextWakeMs()));
+      replica.advance(nowMs, nowMs, NOON_MS + nowMs + clock.aheadMs);
+      replica.flush();
+    }
+  };
+  pass(10);
+  assert(replica.view().role === "leader");
+  return { machine, replica, pass, clock, jumps };
+}
+
+Deno.test("what is due by the time of day is told then, by an entry of its own", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  machine.due = { timeMs: NOON_MS + 5_000, elapsedMs: Infinity };
+  pass(4_980);
+  assertEquals([machine.told, replica.view().lastLogIndex], [[], before]);
+  pass(60_000);
+  const [{ timeMs = 0, index = 0 } = {}] = machine.told;
+  assert(timeMs >= NOON_MS + 5_000 && timeMs < NOON_MS + 5_020, `${timeMs - NOON_MS} ms`);
+  assertEquals([index, machine.told.length, replica.view().lastLogIndex], [before + 1, 1, before + 1]);
+});
+
+Deno.test("what is due after so much time is told then", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  machine.due = { timeMs: Infinity, elapsedMs: replica.store.time.elapsedMs + 700 };
+  pass(60_000);
+  const [{ elapsedMs = 0 } = {}] = machine.told;
+  assert(elapsedMs >= 700 && elapsedMs < 730, `${elapsedMs} ms`);
+  assertEquals(machine.told.length, 1);
+});
+
+Deno.test("a machine for which something is always due does not fill the log", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  machine.passTime = () => {};
+  machine.due = { timeMs: 0, elapsedMs: 0 };
+  pass(1_000);
+  const count = replica.view().lastLogIndex - before;
+  assert(count > 20 && count <= 51, `${count} entries in a second`);
+});
+
+Deno.test("while something is due later, a restart can lose only a little of the time that has passed", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  machine.due = { timeMs: Infinity, elapsedMs: 600_000 };
+  for (let passedMs = 10_000; passedMs < 600_000; passedMs += 10_000) {
+    pass(10_000);
+    const loggedMs = replica.store.time.elapsedMs;
+    assert(
+      passedMs - loggedMs <= Math.max(5_000, (600_000 - loggedMs) / 10),
+      `${loggedMs} of ${passedMs} ms`,
+    );
+  }
+  assertEquals(machine.told, []);
+  const count = replica.view().lastLogIndex - before;
+  assert(count < 60, `${count} entries in ten minutes`);
+});
+
+Deno.test("however soon a leader crashes, most of its tenure has counted towards TTLs", () => {
+  const { machine, replica, pass } = clusterOfOne();
+  machine.due = { timeMs: Infinity, elapsedMs: DAY_MS };
+  for (let tenureMs = 100; tenureMs < 60_000; tenureMs += 100) {
+    pass(100);
+    const lostMs = tenureMs - replica.store.time.elapsedMs;
+    assert(lostMs <= Math.max(250, tenureMs / 5), `${lostMs} of ${tenureMs} ms`);
+  }
+});
+
+Deno.test("an idle cluster follows a clock jump and its correction, and reports both", () => {
+  const { replica, pass, clock, jumps } = clusterOfOne();
+  const before = replica.view().lastLogIndex;
+  for (const aheadMs of [YEAR_MS, 0]) {
+    clock.aheadMs = aheadMs;
+    pass(5_000);
+    const { timeMs, elapsedMs } = replica.store.time;
+    assert(Math.abs(timeMs - elapsedMs - NOON_MS - aheadMs) < 20);
+  }
+  assertEquals(
+    jumps.map(({ direction, fromMs, toMs }) => [direction, Math.round((toMs - fromMs) / DAY_MS)]),
+    [["forward", 365], ["back", -365]],
+  );
+  assertEquals(replica.explanation().warnings, jumps.map(formatClockJump));
+  assertEquals(replica.view().lastLogIndex, before + 2);
+});
+
+Deno.test("bootstrap, downtime and slow drift are not clock jumps, and a warning lasts one day", () => {
+  const detector = new ClockJumpDetector({ timeMs: 0, elapsedMs: 0 });
+  const observe = (term: number, offsetMs: number, elapsedMs: number) =>
+    detector.observe({ index: 1, term }, { timeMs: NOON_MS + elapsedMs + offsetMs, elapsedMs }, 0)?.direction;
+  assertEquals(observe(1, 0, 0), undefined);
+  assertEquals(observe(1, 120_000, DAY_MS), undefined);
+  assertEquals(observe(2, YEAR_MS, DAY_MS), undefined);
+  assertEquals(observe(3, 0, DAY_MS), "back");
+  assertEquals([detector.warnings(DAY_MS - 1).length, detector.warnings(DAY_MS).length], [1, 0]);
+  observe(3, 0, 2 * DAY_MS);
+  assertEquals(detector.warnings(0), []);
+});

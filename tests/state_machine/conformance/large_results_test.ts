@@ -1,0 +1,54 @@
+/** The conformance check finds oversized results although all samples are short. */
+import { assertStringIncludes, assertThrows } from "@std/assert";
+import { digestOf, type StateMachine } from "../../../src/state_machine/mod.ts";
+import { checkStateMachine, MachineCheckError } from "../../../src/state_machine/conformance/mod.ts";
+import { bytes } from "../../kv/commands.ts";
+import { decoder } from "./texts_machine.ts";
+
+type Take = (jobs: string[]) => string | undefined;
+
+function checkQueue(take: Take, maxJobLength: number): void {
+  const create = (): StateMachine => {
+    let jobs: string[] = [];
+    const serialize = () => bytes(JSON.stringify(jobs));
+    return {
+      name: "queue",
+      get sizeBytes() {
+        return serialize().length;
+      },
+      get digest() {
+        return digestOf(serialize());
+      },
+      apply(command) {
+        const text = decoder.decode(command);
+        const job = /^\{"push":"(\w+)"\}$/.exec(text)?.[1];
+        if (job !== undefined && job.length <= maxJobLength) jobs.push(job);
+        return bytes(text === "pop" ? take(jobs) ?? "" : "");
+      },
+      query: () => [serialize()],
+      capture: () => [serialize()],
+      restore([page]) {
+        jobs = page === undefined ? [] : JSON.parse(decoder.decode(page));
+      },
+    };
+  };
+  const commands = ['{"push":"a"}', '{"push":"b"}', "pop"].map(bytes);
+  checkStateMachine(create, { commands, questions: [bytes("")], histories: 1 });
+}
+
+const OVERSIZED: readonly (readonly [string, Take, number])[] = [
+  ["a queue", (jobs) => jobs.shift(), Infinity],
+  ["a stack", (jobs) => jobs.pop(), Infinity],
+  ["a batch of small jobs", (jobs) => jobs.splice(0).join(), 1],
+];
+
+for (const [name, take, maxJobLength] of OVERSIZED) {
+  Deno.test(`checkStateMachine() finds the oversized result of ${name}`, () => {
+    const error = assertThrows(() => checkQueue(take, maxJobLength), MachineCheckError);
+    assertStringIncludes(error.rule ?? "", "1024");
+  });
+}
+
+Deno.test("checkStateMachine() accepts a queue that limits the size of its jobs", () => {
+  checkQueue((jobs) => jobs.shift(), 1_024);
+});
