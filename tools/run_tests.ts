@@ -9,6 +9,8 @@ import { build } from "./build.ts";
 import { type Job, type Outcome, runJobs } from "./test_lanes.ts";
 
 const IS_ALL = Deno.args.includes("--all");
+const UPDATE_GOLDEN = Deno.args.includes("--update-golden");
+if (UPDATE_GOLDEN) Deno.env.set("DRAFTY_UPDATE_GOLDEN", "1");
 const PROCESSORS = navigator.hardwareConcurrency;
 const SEEDED = "--preload=./tools/property_seed.ts";
 const SEEDS = { DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20") };
@@ -124,7 +126,7 @@ const STAGES: readonly Stage[] = [
     jobs: [
       ...(IS_ALL ? [] : [groupJob("tests/sim", testsIn("tests/sim", LONG_SIMULATIONS), SEEDS)]),
       ...computingFolders().map((folder) =>
-        IS_ALL && PURE_FOLDERS.includes(folder)
+        IS_ALL && !UPDATE_GOLDEN && PURE_FOLDERS.includes(folder)
           ? pureJob(folder)
           : groupJob(folder, testsIn(folder).filter((path) => IS_ALL || !LONG_PARTS.includes(path)))
       ),
