@@ -2,6 +2,10 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseArguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/arguments.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const OPTIONS = [{ name: "json", summary: "" }, { name: "prefix", value: "TEXT", summary: "" }];
 const WORDS = ["007", "0x10", "1e3", "-5", "-", "true", "false", ":", ":a", "a=b", "a\nb"];
@@ -31,11 +35,12 @@ Deno.test("no other spelling passes for a known option", async () => {
       "--\na",
     ]
   ) {
-    await assertRejects(
+    const { message } = await assertRejects(
       () => parseArguments([arg], OPTIONS),
       UsageError,
-      `unknown option ${arg.split("=")[0]};`,
+      arg.split("=")[0],
     );
+    golden(JSON.stringify(arg), message);
   }
 });
 

@@ -1,6 +1,7 @@
 /**
  * The command line run inside the test, with what it prints.
  */
+import { assertEquals } from "@std/assert";
 import type { CliIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 
@@ -47,6 +48,18 @@ export async function runWith(
   };
   const exitCode = await main(args, io);
   return { exitCode, out, err };
+}
+
+/** Asserts that the command exited with `expectedCode` and left stdout empty. Returns stderr. */
+export function failureText({ exitCode, out, err }: Captured, expectedCode: number): string {
+  assertEquals([exitCode, out], [expectedCode, ""], err);
+  return err;
+}
+
+/** Asserts that the command succeeded and left stderr empty. Returns stdout. */
+export function successText({ exitCode, out, err }: Captured): string {
+  assertEquals([exitCode, err], [0, ""]);
+  return out;
 }
 
 /** Whether the tests of this file may run; and the name of a test, with the reason where it may not. */

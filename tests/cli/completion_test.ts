@@ -5,6 +5,10 @@ import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
 import { contextsOf } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/completion.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");
 
@@ -72,7 +76,7 @@ Deno.test("whatever help knows can be completed", () => {
 Deno.test("a shell that is not known is refused with those that are", async () => {
   const { exitCode, err } = await run("completion", "tcsh");
   assertEquals(exitCode, 2);
-  assertStringIncludes(err, "give bash, zsh, fish");
+  golden("unknown-shell", err);
 });
 
 async function printedBy(shell: string, script: string, words: readonly string[] = []): Promise<string> {

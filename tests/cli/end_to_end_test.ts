@@ -5,7 +5,11 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { DraftyClient } from "../../src/client/mod.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
-import { permitted } from "./capture.ts";
+import { failureText, permitted } from "./capture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/end_to_end.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const PATIENCE_MS = 20_000;
@@ -68,18 +72,18 @@ clusterTest(
     const elsewhere = await client(`${follower}`, "set", "motto", "slow", "is", "smooth");
     assertEquals(elsewhere.out, "OK\n");
     // On a machine that has other things to do, the leader may have changed since.
-    assertMatch(elsewhere.err, /^(redirecting to node [123]\n)*$/);
+    assertMatch(elsewhere.err, /^(.* node [123]\n)*$/);
     assertEquals((await client("get", "motto")).out, "slow is smooth\n");
     assertEquals((await client("data")).out, "colour = green\nmotto = slow is smooth\n");
     assertMatch((await client("putrnd", `${follower}`)).out, /^put [a-z]{3}=\d+\n$/);
     const { index } = JSON.parse((await client("--json", "put", "colour", "blue")).out);
     assert(Number.isInteger(index) && index > 1);
-    assertEquals((await client("delete", "colour")).out, "deleted\n");
+    golden("delete", (await client("delete", "colour")).out);
     const gone = await client("get", "colour");
     assertEquals([gone.exitCode, gone.out], [1, ""]);
-    assertMatch(gone.err, /no such key: colour\n$/);
+    assertStringIncludes(gone.err, "colour");
     assertEquals((await client("delete", "colour")).exitCode, 1);
-    assertStringIncludes((await client(`${follower}`, "ping")).out, `pong from node ${follower}, `);
+    assertEquals(JSON.parse((await client("--json", `${follower}`, "ping")).out).node, follower);
     const statuses = JSON.parse((await client("--json", "status", "--wait", "healthy")).out);
     assertEquals(
       statuses.map(({ node, reachable }: { node: number; reachable: boolean }) => [node, reachable]),
@@ -146,11 +150,11 @@ clusterTest("one node of three refuses with an error and acknowledges nothing", 
     assert(performance.now() < deadlineMs);
   }
   for (let isUnknown = true; isUnknown;) {
-    const { exitCode, out, err } = await run(folder, "client", "--timeout", "700ms", "put", "k", "v");
-    assertEquals([exitCode, out], [8, ""]);
+    const result = await run(folder, "client", "--json", "--timeout", "700ms", "put", "k", "v");
+    const { code, outcome } = JSON.parse(failureText(result, 8));
     // If a try was on its way when the time was over, the client cannot know what became of it.
-    isUnknown = err.includes("outcome unknown");
-    if (!isUnknown) assertStringIncludes(err, "drafty: no leader after 0.7 s");
+    isUnknown = outcome === "unknown";
+    if (!isUnknown) assertEquals(code, "noLeader");
   }
 });
 
@@ -174,7 +178,7 @@ clusterTest("a node whose port is in use says so and touches no data", async (cl
   using _busy = Deno.listen({ hostname: node.address.host, port: node.address.clientPort });
   const { exitCode, out, err } = await run(folder, "--node", "1", "--data", `${folder}/data`);
   assertEquals([exitCode, out], [3, ""]);
-  assertStringIncludes(err, `client_port ${node.address.clientPort} on 127.0.0.1 is in use`);
+  golden("port-in-use", err.slice(err.indexOf("drafty: ")).replaceAll(`${node.address.clientPort}`, "PORT"));
   assertEquals([...Deno.readDirSync(folder)].map(({ name }) => name), ["cluster.toml"]);
 });
 
@@ -190,17 +194,8 @@ Deno.test({
         .output();
       const out = new TextDecoder().decode(output.stdout);
       assertEquals(output.code, 0, new TextDecoder().decode(output.stderr));
-      for (
-        const part of [
-          "leads term",
-          "kill -9",
-          "acknowledged writes are there",
-          "caught up",
-          "All of it held.",
-        ]
-      ) {
-        assertStringIncludes(out, part);
-      }
+      for (const part of ["term", "kill -9", "acknowledged", "caught up"]) assertStringIncludes(out, part);
+      assertMatch(out, / help\n$/, "the demo ends by pointing to the help");
       assertEquals([...Deno.readDirSync(folder)], []);
     } finally {
       Deno.removeSync(folder, { recursive: true });

@@ -15,6 +15,10 @@ import {
 } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { permitted } from "./capture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/errors.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("read");
 
@@ -22,39 +26,41 @@ const DAMAGE = { path: "data/2/log-1.pack", offset: 700, index: 9, problem: "bad
 const DISPUTED = new DivergedError({ kind: "disputed", by: [2], index: 9 });
 
 Deno.test("an error of a lower layer says what is wrong, and the command line adds what to do", () => {
-  const cases: [DraftyError, code: number, hint: string][] = [
-    [new ConfigError("x.toml", "no such file", { code: "noConfiguration" }), 3, "leave --config out"],
-    [new ConfigError("x.toml", "is not a uid", { field: "cluster.id_pin" }), 3, "drafty client status"],
-    [new UnknownNodeError(4, "there is no node 4"), 3, "drafty client register 4 HOST:PEER:CLIENT"],
-    [new CorruptLogError(DAMAGE, "data/2", 2), 5, '"drafty recover data/2"'],
-    [new DataDirectoryError("data/2", "is not there", "unfinishedRecovery"), 4, "drafty recover data/2"],
-    [new CorruptLogError(DAMAGE, "data/2", 2), 5, "then start node 2 with a backup of data/2"],
-    [new DataDirectoryError("data/2", "lacks promises", "forgottenPromises"), 4, "keep all directories"],
-    [new StorageIoError(new FileSystemError("io", "sync", "data/2/log", "EIO")), 6, "check the disk"],
+  const cases: [DraftyError, exitCode: number][] = [
+    [new ConfigError("x.toml", "no such file", { code: "noConfiguration" }), 3],
+    [new ConfigError("x.toml", "is not a uid", { field: "cluster.id_pin" }), 3],
+    [new UnknownNodeError(4, "there is no node 4"), 3],
+    [new CorruptLogError(DAMAGE, "data/2", 2), 5],
+    [new DataDirectoryError("data/2", "is not there", "unfinishedRecovery"), 4],
+    [new DataDirectoryError("data/2", "lacks promises", "forgottenPromises"), 4],
+    [new StorageIoError(new FileSystemError("io", "sync", "data/2/log", "EIO")), 6],
     [
       new StorageIoError(new FileSystemError("noSpace", "create", "data/2/log", "ENOSPC")),
       6,
-      "free some space, then restart the node",
     ],
-    [new StorageIoError(new FileSystemError("noDescriptor", "open", "data/2", "EMFILE")), 6, "ulimit -n"],
-    [new IdentityError("node 2 runs elsewhere too", "runsElsewhere"), 7, "stop one of the two"],
-    [new DivergedError({ kind: "diverged", node: 2, index: 9 }), 5, "away, and keep it"],
-    [DISPUTED, 5, "keep them all"],
-    [new DivergedError({ kind: "contradicted", leader: 2, index: 9 }), 5, "keep it"],
-    [new RemovedError(4, 17, "data/4"), 7, "drafty client register 4 HOST:PEER:CLIENT"],
-    [new RequestError("node 2 is a member already", "alreadyMember"), 2, "drafty client move"],
-    [new RefusedError("that is no 64-bit number", "notU64"), 1, "--as u64"],
+    [new StorageIoError(new FileSystemError("noDescriptor", "open", "data/2", "EMFILE")), 6],
+    [new IdentityError("node 2 runs elsewhere too", "runsElsewhere"), 7],
+    [new DivergedError({ kind: "diverged", node: 2, index: 9 }), 5],
+    [DISPUTED, 5],
+    [new DivergedError({ kind: "contradicted", leader: 2, index: 9 }), 5],
+    [new RemovedError(4, 17, "data/4"), 7],
+    [new RequestError("node 2 is a member already", "alreadyMember"), 2],
+    [new RefusedError("that is no 64-bit number", "notU64"), 1],
   ];
-  for (const [error, exitCode, hint] of cases) {
+  const hints = cases.map(([error, exitCode]) => {
     const end = endOfError(error);
     assertEquals([end.exitCode, end.code], [exitCode, error.code]);
     assertEquals(end.message.startsWith(`${error.message}; `), true, end.message);
-    assertEquals([end.message.includes(hint), error.message.includes(hint)], [true, false], hint);
-  }
+    const hint = end.message.slice(`${error.message}; `.length);
+    assertEquals(error.message.includes(hint), false, hint);
+    return `${error.code}: ${hint}`;
+  });
+  golden("hints", hints);
 });
 
 Deno.test("where nobody knows which state is wrong, no hint gives one of them up", () => {
   assertNotMatch(endOfError(DISPUTED).message, /empty|delete|remove|away|--rejoin|--new-cluster/);
+  golden("disputed", endOfError(DISPUTED).message);
 });
 
 Deno.test("a request that failed says to programs whether it may have changed something", () => {
@@ -88,20 +94,15 @@ Deno.test("an error that nobody has thought of is a bug, with one line and no st
     override readonly fault = "program";
   }
   for (const error of [new Error("a\n  b"), new Unheard("a\n  b")]) {
-    assertEquals(endOfError(error), {
-      exitCode: EXIT_CODES.internal,
-      message: "internal error, please report it: a b",
-      code: "internal",
-    });
+    const { message, ...fields } = endOfError(error);
+    assertEquals(fields, { exitCode: EXIT_CODES.internal, code: "internal" });
+    golden("internal", message);
   }
 });
 
 Deno.test("who runs a node that listens elsewhere is told both ways out", () => {
   const addresses = { listensAt: "h:1:2", knownAt: "h:3:4", instead: "h:3:4" };
-  assertEquals(
-    adviceOf({ code: "foundElsewhere", node: 2, ...addresses }),
-    "tell the others (drafty client move 2 h:1:2), or start it with --listen h:3:4",
-  );
+  golden("address-mismatch", adviceOf({ code: "foundElsewhere", node: 2, ...addresses }) ?? "");
 });
 
 Deno.test({

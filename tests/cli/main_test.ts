@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { withoutTokens } from "../../src/config/secrets.ts";
 import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import type { CommandText } from "../../src/cli/command.ts";
 import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
@@ -7,136 +8,85 @@ import { EXIT_CODES } from "../../src/cli/errors.ts";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { VERSION } from "../../src/version.ts";
-import { permitted, run, runWith, SILENT_IO } from "./capture.ts";
+import { failureText, permitted, run, runWith, SILENT_IO } from "./capture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/main.golden" with { type: "text" };
 
-/** Mistakes: the arguments, the exit code, and the whole line on standard error. */
-const MISTAKES: readonly (readonly [args: string, exitCode: number, line: string])[] = [
-  ["clinet ping", 2, "unknown command clinet; did you mean client?"],
-  ["xyzzy-plugh", 2, "unknown command xyzzy-plugh; see drafty help"],
-  ["stauts", 2, "unknown command stauts; did you mean client status?"],
-  ["2", 2, "unknown command 2; to run node 2: drafty --node 2; to ask it: drafty client 2"],
-  ["client get k --seeds 4", 2, "unknown option --seeds; it goes with drafty sim"],
-  ["--node 1 --stale", 2, "unknown option --stale; it goes with drafty client"],
-  ["node 1", 2, "node is an option: drafty --node N"],
-  ["put k v", 2, "put is a command of the client: drafty client put"],
-  ["--nod 1", 2, "unknown option --nod; did you mean --node?"],
-  ["-x", 2, "unknown option -x; see drafty help"],
-  ["--node", 2, "--node needs a value: --node N"],
-  ["--node --data d", 2, "--node needs a value: --node N"],
-  ["--node=", 2, "--node needs a value: --node N"],
-  ["--node 1 --node 2", 2, "--node is given twice; give it once"],
-  ["--node 0", 2, "--node 0 is not a node number; give 1 to 65535"],
-  ["--node 1.5", 2, "--node 1.5 is not a node number; give 1 to 65535"],
-  ["--node 70000", 2, "--node 70000 is not a node number; give 1 to 65535"],
-  ["--node 1 ping", 2, 'unexpected "ping"; a command comes first: drafty ping'],
-  ["--data d", 2, "--node is missing; give the node to run: drafty --node 1"],
-  ["--stale client data", 2, "options come after the command: drafty client --stale"],
-  ["--timeout 5s client ping", 2, "options come after the command: drafty client --timeout 5s"],
-  ["--version now", 2, 'unexpected "now" after --version; leave it out'],
-  ["version now", 2, 'unexpected "now" after version; leave it out'],
-  ["help client put k", 2, 'unexpected "k" after help client put; leave it out'],
-  ["help put k", 2, 'unexpected "k" after help put; leave it out'],
-  ["help log put", 2, 'unexpected "put" after help log; leave it out'],
-  ["del k", 2, "del is a command of the client: drafty client delete"],
-  ["help me", 2, "unknown command me; see drafty help"],
-  ["help clent", 2, "unknown command clent; did you mean client?"],
-  ["demo fast", 2, 'unexpected "fast"; demo takes no arguments'],
-  [
-    "client",
-    2,
-    "a command is missing; give one of put, set, get, delete, data, list, atomic, watch, lock, elect, export, import, submit, query, putrnd, ping, status, explain, members, register, deregister, move, transfer, snapshot",
-  ],
-  ["client gte k", 2, "unknown client command gte; did you mean get?"],
-  ["client get", 2, "client get takes 1 argument, not 0: drafty client get K"],
-  ["client get a b", 2, "client get takes 1 argument, not 2: drafty client get K"],
-  ["client data x", 2, "client data takes no arguments, not 1: drafty client data"],
-  ["client set k", 2, "client set takes 2 arguments, not 1: drafty client set K V..."],
-  [
-    "client lock deploy",
-    2,
-    "client lock takes 2 arguments, not 1: drafty client lock NAME [--wait TIME] [--ttl TIME] -- COMMAND...",
-  ],
-  [
-    "client lock deploy ls -la",
-    2,
-    "unknown option -la; a program with options comes after --: " +
-    "drafty client lock NAME [--wait TIME] [--ttl TIME] -- COMMAND...",
-  ],
-  ["client get k -x", 2, "unknown option -x; see drafty help client get"],
-  ["client incr k", 2, 'unknown client command incr; that is drafty client atomic, with a line "sum K N"'],
-  ["client put k", 2, "client put k has no value; give one, or - for standard input, or --from FILE"],
-  ["client put k v --from f", 2, "a value and --from exclude each other; give one of them"],
-  ["client get k --raw --out f", 2, "--raw and --out exclude each other; give one of them"],
-  [
-    "client put k v w",
-    2,
-    "client put takes 2 arguments, not 3: drafty client put K [V]; quote a value with spaces, or use set",
-  ],
-  [
-    "client put price 10 2",
-    2,
-    "client put takes 2 arguments, not 3: drafty client put K [V]; quote a value with spaces, or use set; " +
-    "a node comes before the command: drafty client 2 put K [V]",
-  ],
-  [
-    "client get k 2",
-    2,
-    "client get takes 1 argument, not 2: drafty client get K; a node comes before the command: drafty client 2 get K",
-  ],
-  [
-    "client status 2",
-    2,
-    "client status takes no arguments, not 1: drafty client status; a node comes before the command: drafty client 2 status",
-  ],
-  ["client ping x", 2, "--node x is not a node number; give 1 to 65535"],
-  ["client 1 putrnd 2", 2, "the node is named twice (1, 2); name it once"],
-  ["client --node 1 putrnd 2", 2, "the node is named twice (1, 2); name it once"],
-  ["client --node 1 --server a:1 ping", 2, "--server and a node exclude each other; give one of them"],
-  ["client --config f --server a:1 ping", 2, "--server and --config exclude each other; give one of them"],
-  [
-    "client --server nowhere ping",
-    2,
-    "--server nowhere is not an address; give HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001",
-  ],
-  [
-    "client --server a:70000 ping",
-    2,
-    "--server a:70000 is not an address; give HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001",
-  ],
-  [
-    "client --timeout 1O0ms ping",
-    2,
-    "--timeout 1O0ms is not a duration; give 1ms to 60m, such as 500ms or 5s",
-  ],
-  ["client --timeout 5 ping", 2, "--timeout 5 is not a duration; give 1ms to 60m, such as 500ms or 5s"],
-  ["client --timeout 0s ping", 2, "--timeout 0s is not a duration; give 1ms to 60m, such as 500ms or 5s"],
-  ["client --timeout -1s ping", 2, "--timeout -1s is not a duration; give 1ms to 60m, such as 500ms or 5s"],
-  [
-    "client --guid 12 delete k",
-    2,
-    "--guid 12 is not a guid; give 32 hex digits, such as 00112233-4455-6677-8899-aabbccddeeff",
-  ],
-  ["client --json=yes ping", 2, '--json takes no value; leave "=yes" out'],
-  ["client --stale --stale get k", 2, "--stale is given twice; give it once"],
-  ["client --stale put k v", 2, "--stale goes with get, data, query, not with put; leave it out"],
-  [
-    "client put k caf\ufffd",
-    2,
-    '"caf\ufffd" holds bytes that are no UTF-8 text; give a key as text, and a value on standard input (drafty client put K -) or from a file (--from FILE)',
-  ],
-  [
-    "client --server 127.0.0.1:1 get -- --x --y",
-    2,
-    "client get takes 1 argument, not 2: drafty client get K",
-  ],
+const golden = goldenFile(import.meta, expected);
+
+const USAGE_ERRORS = [
+  "clinet ping",
+  "xyzzy-plugh",
+  "stauts",
+  "2",
+  "client get k --seeds 4",
+  "--node 1 --stale",
+  "node 1",
+  "put k v",
+  "--nod 1",
+  "-x",
+  "--node",
+  "--node --data d",
+  "--node=",
+  "--node 1 --node 2",
+  "--node 0",
+  "--node 1.5",
+  "--node 70000",
+  "--node 1 ping",
+  "--data d",
+  "--stale client data",
+  "--timeout 5s client ping",
+  "--version now",
+  "version now",
+  "help client put k",
+  "help put k",
+  "help log put",
+  "del k",
+  "help me",
+  "help clent",
+  "demo fast",
+  "client",
+  "client gte k",
+  "client get",
+  "client get a b",
+  "client data x",
+  "client set k",
+  "client lock deploy",
+  "client lock deploy ls -la",
+  "client get k -x",
+  "client incr k",
+  "client put k",
+  "client put k v --from f",
+  "client get k --raw --out f",
+  "client put k v w",
+  "client put price 10 2",
+  "client get k 2",
+  "client status 2",
+  "client ping x",
+  "client 1 putrnd 2",
+  "client --node 1 putrnd 2",
+  "client --node 1 --server a:1 ping",
+  "client --config f --server a:1 ping",
+  "client --server nowhere ping",
+  "client --server a:70000 ping",
+  "client --timeout 1O0ms ping",
+  "client --timeout 5 ping",
+  "client --timeout 0s ping",
+  "client --timeout -1s ping",
+  "client --guid 12 delete k",
+  "client --json=yes ping",
+  "client --stale --stale get k",
+  "client --stale put k v",
+  "client put k caf\ufffd",
+  "client --server 127.0.0.1:1 get -- --x --y",
 ];
 
 // The client looks for a configuration.
 const mayRead = await permitted("read");
-for (const [args, exitCode, line] of MISTAKES) {
-  const name = mayRead.named(`drafty ${args}: exit ${exitCode} and a line that says what is wrong`);
+for (const args of USAGE_ERRORS) {
+  const name = mayRead.named(`drafty ${args} is a usage error`);
   Deno.test({ name, ignore: !mayRead.isAllowed }, async () => {
-    assertEquals(await run(...args.split(" ")), { exitCode, out: "", err: `drafty: ${line}\n` });
+    golden(`drafty ${args}`, failureText(await run(...args.split(" ")), 2));
   });
 }
 
@@ -158,22 +108,12 @@ Deno.test({
   ignore: !isAllowed,
   async fn() {
     const missing = await run("client", "--config", "/nowhere/cluster.toml", "ping");
-    assertEquals(missing, {
-      exitCode: 3,
-      out: "",
-      err: "drafty: /nowhere/cluster.toml: no such file; " +
-        "give the path of a cluster.toml, or leave --config out\n",
-    });
+    golden("missing-config", failureText(missing, 3));
     const config = fileURLToPath(new URL("../../cluster.toml", import.meta.url));
     const absent = await run("--node", "9", "--config", config);
-    assertEquals(absent, {
-      exitCode: 3,
-      out: "",
-      err:
-        `drafty: ${config}: there is no node 9; its nodes are 1, 2, 3; to add it to a running cluster: drafty client register 9 HOST:PEER:CLIENT, then start it with --join HOST:CLIENT of another node\n`,
-    });
+    golden("unknown-node", failureText(absent, 3).replaceAll(config, "CONFIG"));
     const belowFile = await run("log", `${config}/1`);
-    assertStringIncludes(belowFile.err, "is not there");
+    golden("directory-below-file", belowFile.err.replaceAll(config, "CONFIG"));
     for (const log of [["--log", "json"], ["--log=json"]]) {
       const { err } = await run("--node", "9", "--config", config, ...log);
       const { error, code, exit_code } = JSON.parse(err);
@@ -343,13 +283,13 @@ Deno.test("main() says a mistake of its own in one line, without a stack trace",
     err: (text: string) => void (err += text),
   };
   assertEquals(await main(["help"], io), 70);
-  assertEquals(err, "drafty: internal error, please report it: first line at somewhere\n");
+  golden("internal-error", err);
 });
 
 Deno.test("no error repeats a token, wherever it was typed", async () => {
   const token = `drafty_${"aB3".repeat(14)}x`;
   for (const args of [[token], ["--node", "1", token], ["client", "--server", `${token}@a:1`, "ping"]]) {
     const { exitCode, err } = await run(...args);
-    assertEquals([exitCode, err.includes("aB3"), err.includes("(a token)")], [2, false, true], err);
+    assertEquals([exitCode, err.includes("aB3"), err.includes(withoutTokens(token))], [2, false, true], err);
   }
 });

@@ -1,7 +1,7 @@
 /** A typo never runs or suggests a destructive command. The REPL parses its lines with `requestOf` too. */
-import { assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { requestOf } from "../../src/cli/commands/client/client_request.ts";
-import { UsageError } from "../../src/cli/errors.ts";
+import { suggestion, UsageError } from "../../src/cli/errors.ts";
 import { run } from "./capture.ts";
 
 const parse = (...positionals: string[]) => requestOf({ positionals, flags: new Set(), values: new Map() });
@@ -14,7 +14,10 @@ Deno.test("words that could mean a key or a member are rejected", async () => {
 
 Deno.test("no typo of a destructive command or option leads to a suggestion of one", async () => {
   const names = ["recover", "adopt", "delete", "deregister", "move", "import", "--new-cluster", "--insecure"];
-  const forbidden = new RegExp(`did you mean (client )?(${names.join("|")}|export)`);
+  // Derived from a real suggestion, so that rewording it cannot make this test vacuous.
+  const [prefix] = (await suggestion("statux", ["status"])).split("status");
+  assert(prefix);
+  const forbidden = new RegExp(`${RegExp.escape(prefix)}(client )?(${names.join("|")}|export)`);
   for (const name of names) {
     for (let i = name.search(/\w/); i < name.length; i++) {
       const typo = [...name].with(i, "x").join("");
