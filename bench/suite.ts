@@ -94,15 +94,6 @@ async function runAll(settings: Settings, say: (text: string) => void): Promise<
   return parts.map((part) => partResultOf(part, figures.get(part) ?? [], problems.get(part)));
 }
 
-/** As the formatter of the project wants it. */
-async function format(paths: readonly string[]): Promise<void> {
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["fmt", "--quiet", ...paths],
-    stdin: "null",
-  }).output();
-  if (!success) console.error(new TextDecoder().decode(stderr));
-}
-
 async function main(): Promise<number> {
   const settings = settingsOf(Deno.args);
   const { parts, seconds, rounds, entries, outPath, isList } = settings;
@@ -123,7 +114,6 @@ async function main(): Promise<number> {
   if (outPath.startsWith(RESULTS)) await Deno.mkdir(RESULTS, { recursive: true });
   await Deno.writeTextFile(outPath, JSON.stringify(results, null, 2) + "\n");
   await Deno.writeTextFile(markdownPath, markdown);
-  await format([outPath, markdownPath]);
   console.log(markdown);
   say(`written to ${outPath} and ${markdownPath}`);
   return partResults.some(({ problem }) => problem?.startsWith("failed")) ? EXIT_FAILED : 0;

@@ -3,7 +3,7 @@
  *
  *     git worktree add /tmp/before REVISION
  *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
- *       [--inflight 1,64,256] [--connect] [--code] [--json]
+ *       [--inflight 1,64,256] [--connect] [--json]
  *
  * Both clusters stand there all the time, and are loaded for a third of a second each, by a client of their own
  * version. What else the machine does falls on both alike; what is shown is the median of the ratios of the pairs.
@@ -13,9 +13,6 @@
  * Two clusters of the same version differ by more than the rounds of one do. So a difference of a few percent needs
  * `--pairs`, which starts both clusters anew each time. With one request in flight, V8 still compiles the code after ten
  * seconds: `--warm-seconds` lets it finish.
- *
- * With `--code` three nodes of each version run in one process, without sockets, disks and a client: what is left is
- * their code, which other programs disturb least.
  *
  * With `--tokens all` or `--tokens native` the cluster of this checkout wants to know who asks, and its clients have a
  * token for everything, or for the plain keys alone. Beside itself, a checkout then shows what that costs.
@@ -29,8 +26,6 @@ import { medianOf } from "../src/cli/commands/bench/load/mod.ts";
 import type { Cost, Load } from "./versions_worker.ts";
 
 const HERE = fileURLToPath(new URL("..", import.meta.url));
-const WORKER = fileURLToPath(new URL("versions_worker.ts", import.meta.url));
-const CODE_WORKER = fileURLToPath(new URL("versions_code_worker.ts", import.meta.url));
 const SLICE_MS = 333;
 const WARM_SLICE_MS = 1_000;
 
@@ -41,7 +36,7 @@ class Version implements AsyncDisposable {
   readonly #lines: ReadableStreamDefaultReader<string>;
   #rest = "";
 
-  constructor(checkout: string, worker: string, tokens?: string) {
+  constructor(checkout: string, tokens?: string) {
     this.#child = new Deno.Command(Deno.execPath(), {
       args: [
         "run",
@@ -50,7 +45,7 @@ class Version implements AsyncDisposable {
         "--no-lock",
         "--config",
         `${checkout}/deno.json`,
-        worker,
+        `${checkout}/bench/versions_worker.ts`,
         checkout,
         ...(tokens ? [tokens] : []),
       ],
@@ -98,7 +93,6 @@ interface Comparison {
 interface Plan {
   /** The path of the other checkout. */
   readonly other: string;
-  readonly worker: string;
   readonly tokens: string | undefined;
   readonly loads: readonly Omit<Load, "forMs">[];
   readonly warmUpMs: number;
@@ -109,9 +103,9 @@ interface Plan {
 type Round = readonly [now: Cost, before: Cost];
 
 /** Starts a pair of clusters. Returns the rounds of each load. */
-async function measurePair({ other, worker, tokens, loads, warmUpMs, rounds }: Plan): Promise<Round[][]> {
-  await using now = new Version(HERE, worker, tokens);
-  await using before = new Version(other, worker);
+async function measurePair({ other, tokens, loads, warmUpMs, rounds }: Plan): Promise<Round[][]> {
+  await using now = new Version(HERE, tokens);
+  await using before = new Version(other);
   // In turns as well: a warm cluster that stands idle for twenty seconds is slow again.
   for (let warmedMs = 0; warmedMs < warmUpMs; warmedMs += WARM_SLICE_MS) {
     for (const load of loads) {
@@ -152,7 +146,7 @@ function comparisonOf(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Com
 async function main(): Promise<void> {
   const given = parseArgs(Deno.args, {
     string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "tokens"],
-    boolean: ["json", "connect", "code"],
+    boolean: ["json", "connect"],
   });
   const [other] = given._;
   if (other === undefined) throw new RangeError("give the path of the other checkout");
@@ -163,7 +157,6 @@ async function main(): Promise<void> {
   );
   const plan = {
     other: Deno.realPathSync(`${other}`),
-    worker: given.code === true ? CODE_WORKER : WORKER,
     tokens: given.tokens === undefined ? undefined : `${given.tokens}`,
     loads,
     warmUpMs: Number(given["warm-seconds"] ?? 2) * 1_000,

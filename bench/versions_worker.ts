@@ -1,10 +1,15 @@
 /**
- * One of the two clusters that `versions.ts` compares: three nodes and a client of the checkout whose path is given. It
- * imports nothing of its own checkout, for it must run what the other one has. Reads loads from standard input, a
- * line of JSON each, and answers what they cost.
+ * Runs one of the two clusters that `versions.ts` compares. Reads a `Load` from each line of stdin and prints its
+ * `Cost`, both as JSON.
+ *
+ * Each checkout runs its own copy of this file. Keep its path, its arguments and the field names of `Load` and `Cost`
+ * stable, or older revisions can no longer be compared.
  *
  * @module
  */
+import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
+import { commandOf } from "../src/cli/self.ts";
+import { DraftyClient } from "../src/client/mod.ts";
 
 export interface Load {
   readonly work: "put" | "get";
@@ -24,7 +29,6 @@ export interface Cost {
   readonly wallUs: number;
 }
 
-/** What all versions have. */
 interface Client {
   put(key: string, value: Uint8Array): Promise<unknown>;
   get(key: string): Promise<unknown>;
@@ -35,10 +39,7 @@ const VALUE = new Uint8Array(256).fill(120);
 const FEW_IN_FLIGHT = 128;
 
 async function main(checkout: string, tokens: string | undefined): Promise<void> {
-  const { LocalCluster } = await import(`${checkout}/src/cli/commands/demo/local_cluster.ts`);
-  const { DraftyClient } = await import(`${checkout}/src/client/mod.ts`);
-  const { commandOf } = await import(`${checkout}/src/cli/self.ts`);
-  const program = ["drafty.ts", "mod.ts"].map((name) => `${checkout}/${name}`).find(isThere);
+  const program = `${checkout}/drafty.ts`;
   const folder = Deno.makeTempDirSync({ prefix: "drafty-versions-" });
   const drafty = (args: readonly string[]) =>
     commandOf(args, { isCompiled: false, execPath: Deno.execPath(), mainModule: `file://${program}` });
@@ -49,10 +50,10 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
       ...["token", "add", "bench", "--role", "write", "--config", `${folder}/cluster.toml`],
       ...scope,
     ]);
-    const token = tokens === undefined
-      ? undefined
-      : new TextDecoder().decode((await new Deno.Command(add.program, { args: add.args }).output()).stdout)
-        .trim();
+    const token = tokens === undefined ? undefined : new TextDecoder().decode(
+      (await new Deno.Command(add.program, { args: [...add.args] }).output()).stdout,
+    )
+      .trim();
     for (const { address } of cluster.nodes) cluster.start(address.id);
     const clients: Client[] = Array.from(
       { length: 4 },
@@ -60,8 +61,8 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
     );
     for (const client of clients) await client.put("warm", VALUE);
     Deno.env.set("DENO_KV_ACCESS_TOKEN", token ?? "any");
-    // Older versions have no such port.
-    const kv = cluster.nodes[0].kvUrl === undefined ? undefined : await Deno.openKv(cluster.nodes[0].kvUrl);
+    const kvUrl = cluster.nodes[0]?.kvUrl;
+    const kv = kvUrl === undefined ? undefined : await Deno.openKv(kvUrl);
     const kvClients = kv === undefined ? [] : [{
       put: (key: string, value: Uint8Array) => kv.set([key], value),
       get: (key: string) => kv.get([key]),
@@ -128,14 +129,6 @@ function pidsOf(folder: string): number[] {
         return false;
       }
     });
-}
-
-function isThere(path: string): boolean {
-  try {
-    return Deno.statSync(path).isFile;
-  } catch {
-    return false;
-  }
 }
 
 const [checkout, tokens] = Deno.args;

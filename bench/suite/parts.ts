@@ -16,8 +16,6 @@ import { measureMemory } from "./memory_part.ts";
 import { measureMicro } from "./micro_part.ts";
 import { measureNetwork } from "./network_part.ts";
 import { measureOneShot } from "./one_shot_part.ts";
-import { measurePage } from "./page_part.ts";
-import { measurePeers, peersProblem } from "./peers_part.ts";
 import { goProblem } from "./programs.ts";
 import { measureRanges } from "./ranges_part.ts";
 import { measureRestarts } from "./recovery_part.ts";
@@ -35,14 +33,7 @@ export const PARTS: readonly Part[] = [
     problem: goProblem,
     run: measureNetwork,
   },
-  {
-    name: "peers",
-    says: "puts, 256 in flight, beside other stores",
-    problem: peersProblem,
-    run: measurePeers,
-  },
   { name: "tls", says: "puts and gets with TLS beside the same without, in turns", run: measureTls },
-  { name: "page", says: "20,000 puts a second with an open page and without, in turns", run: measurePage },
   { name: "one-shot", says: "clients that connect for each request", run: measureOneShot },
   { name: "values", says: "values of 128 B to 64 KiB", run: measureValues },
   { name: "keys", says: "few keys and many", run: measureKeys },
