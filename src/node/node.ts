@@ -285,11 +285,11 @@ export class Node {
     }
     this.#narrator.asked(asker, request);
     if (request.type !== "SightRequest") return this.#replica.request(asker, request);
-    this.#clientListener.answer(asker, [this.#sightings.report(this.#replica.view())]);
+    this.#clientListener.completeRequest(asker, [this.#sightings.report(this.#replica.view())]);
   };
 
   #answerAfterFlush(asker: ClientAsker, answer: () => ClientResponse): void {
-    this.#platform.soon(() => this.#clientListener.answer(asker, [answer()]));
+    this.#platform.soon(() => this.#clientListener.completeRequest(asker, [answer()]));
   }
 
   // ----------------------------------------------------------------------------------- what leaves
@@ -369,11 +369,11 @@ export class Node {
       replicaOptions(this.#options, this.#directory, store, platform, hostFacts),
       {
         send: (to, message) => this.#send(to, message),
-        answer: (asker, responses) => {
-          this.#clientListener.answer(asker, this.#narrator.answered(asker, responses));
+        respond: (asker, responses) => {
+          this.#clientListener.completeRequest(asker, this.#narrator.logResponses(asker, responses));
         },
         subscribed: (asker, news) => this.#clientListener.tell(asker, news),
-        answered: () => this.#clientListener.flush(),
+        flushResponses: () => this.#clientListener.flush(),
         tell: (event) => this.#tell(event),
         principal: (requester) => requester.principal,
         hasRoomForAnswers: () => this.#clientListener.hasRoomForAnswers,

@@ -37,18 +37,21 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
 export interface ReplicaOutput<Asker> {
   send(to: NodeId, message: PeerMessage): void;
   /**
-   * The answer to whoever asked: an array with one response, or the pages of a long answer, to be taken as wanted. Encode or
-   * copy each response at once: the next write may change its bytes.
+   * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy each
+   * response immediately, because the next write may overwrite its bytes.
+   *
+   * In a node, `ClientListener.completeRequest` releases the request's memory budget, `ClientConnection.enqueue` encodes
+   * the response, and `ClientListener.flush` writes it to the socket.
    */
-  answer(asker: Asker, responses: Iterable<ClientResponse>): void;
+  readonly respond: (asker: Asker, responses: Iterable<ClientResponse>) => void;
   /**
    * A subscriber takes its news from `news`, until one of the two ends it. Where that cannot be done, the subscriber
    * hears at once that it is over.
    */
   subscribed?(asker: Asker, news: NewsStream): void;
   tell(event: ReplicaEvent): void;
-  /** All answers of the moment have been given: they may leave while this node writes to its disk. */
-  answered?(): void;
+  /** Called before a leader blocks on fsync, so that buffered responses are not delayed by it. */
+  flushResponses?(): void;
   /** Whether work that can wait should wait for the next call: during a turn this node hears nobody. */
   isTurnLong?(): boolean;
   /** The time in milliseconds, as it goes on within a turn. */

@@ -8,7 +8,7 @@
  * 1. {@linkcode Replica.request} takes the request and proposes its command;
  * 2. {@linkcode Replica.flush} sends it to the followers, writes and syncs it, and tells the server so;
  * 3. {@linkcode Replica.receive} takes a follower's acknowledgement; the entry is committed;
- * 4. `flush` applies it and answers the request that waited for its index.
+ * 4. `flush` applies it, and `WriteRequests.applied` passes the result to {@linkcode ReplicaOutput.respond}.
  *
  * {@linkcode Replica.work} does long work that is not urgent (a snapshot) in slices.
  *
@@ -101,7 +101,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       afterBytes: options.snapshotAfterBytes,
       termAt: (index) => this.#raft.view().log.termAt(index),
       tell: (event) => output.tell(event),
-      answer: (asker, response) => output.answer(asker, [response]),
+      respond: output.respond,
     });
     this.#sending = new SnapshotSending(storage, options.snapshotChunkBytes, this.#snapshots);
     this.#receiving = new SnapshotReceiving(storage);
@@ -123,9 +123,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
         ...this.#clockJumps.warnings(this.#nowMs),
       ],
       requestSnapshot: (asker) => this.#snapshots.request(asker, this.#nowMs),
-      answer: (asker, responses) => output.answer(asker, responses),
+      respond: output.respond,
       subscribed: (asker, news) => {
-        if (output.subscribed === undefined) output.answer(asker, [news.end()]);
+        if (output.subscribed === undefined) output.respond(asker, [news.end()]);
         else output.subscribed(asker, news);
       },
     });
@@ -230,7 +230,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   }
 
   /**
-   * A client's request, to be answered through {@linkcode ReplicaOutput.answer}. This copies whatever it keeps of the
+   * A client's request, to be answered through {@linkcode ReplicaOutput.respond}. This copies whatever it keeps of the
    * request before it returns.
    */
   request(asker: Asker, request: ReplicaRequest): void {
@@ -268,7 +268,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#isStopping = true;
     this.#batches.recordCommit(this.#raft.durableCommitIndex);
     this.#requests.stop();
-    this.#snapshots.answerAll(shuttingDown("notDone"));
+    this.#snapshots.respondToAll(shuttingDown("notDone"));
     this.abortSnapshots();
   }
 
@@ -290,7 +290,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#requests.reads.beginFlush();
     this.#timePassing.maybeLog(this.#nowMs);
     this.#pace.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
-    while (this.#perform() && this.#mayGoOn());
+    while (this.#processReady() && this.#mayGoOn());
     if (!this.isResting) this.#pace.endFlush(this.#raft.commitIndex);
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
@@ -321,40 +321,58 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     if (successor !== undefined) this.#requests.cluster.handOver(() => {}, successor);
   }
 
-  /**
-   * The duties of a replica, in the order in which others wait for them. A leader's clients wait for what is
-   * committed, its followers have been sent what is new, and its own disk is one of three: so it answers before it
-   * writes. A follower's leader waits for its disk, and nobody for what it applies: so it writes and says so first.
-   * Returns whether there may be more to do.
-   */
-  #perform(): boolean {
-    const first = this.#begin();
-    const isLeader = this.#raft.isLeader;
-    if (isLeader) {
-      let last = first;
-      this.#finish(last);
-      // Batches that were committed together must not wait for a sync each.
-      while (last.committed[0] && this.#store.lastApplied < this.#raft.commitIndex && this.#mayGoOn()) {
-        this.#finish(last = this.#begin());
-      }
-      this.#output.answered?.();
-    }
-    const readies = [first];
-    const mayApply = first.committed.length === 0; // else the flush looks at the clock first
-    const writesLater = this.#backlog?.comesFirst && this.#raft.mayWriteLater && !first.chunksToStore[0];
-    while (!writesLater && this.#write()) readies.push(this.#begin(mayApply));
-    for (const ready of readies) if (ready !== first || !isLeader) this.#finish(ready);
-    if (readies.every(({ chunksToStore }) => chunksToStore.length === 0)) {
-      return readies.some(({ committed }) => committed.length > 0);
-    }
-    // Last: a snapshot must not overtake entries that were handed out, and are not applied yet.
+  /** Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may follow. */
+  #processReady(): boolean {
+    const first = this.#takeReadyAndSend();
+    const readies = this.#raft.isLeader ? this.#applyThenPersist(first) : this.#persistThenApply(first);
+    if (!readies.some(hasSnapshotChunks)) return readies.some(hasCommittedEntries);
+    // Chunks come last: a snapshot must not overtake committed entries that were taken but not yet applied.
     for (const { chunksToStore } of readies) for (const chunk of chunksToStore) this.#storeChunk(chunk);
-    // The leader waits for the answers, however long this turn is.
-    return this.#perform();
+    // Acknowledge them even if this flush is out of time, because the transfer stalls until then.
+    return this.#processReady();
   }
 
-  /** Sends what may be sent, and queues what must become durable. */
-  #begin(mayApply = true): Ready {
+  /** A leader responds first: committed entries are already durable on a quorum, so clients need not wait for fsync. */
+  #applyThenPersist(first: Ready): Ready[] {
+    let ready = first;
+    this.#applyAndRespond(ready);
+    // Batches that were committed together must not wait for one fsync each.
+    while (
+      hasCommittedEntries(ready) && this.#store.lastApplied < this.#raft.commitIndex && this.#mayGoOn()
+    ) {
+      ready = this.#takeReadyAndSend();
+      this.#applyAndRespond(ready);
+    }
+    this.#output.flushResponses?.();
+    const readies = this.#persist(first);
+    for (const ready of readies) if (ready !== first) this.#applyAndRespond(ready);
+    return readies;
+  }
+
+  /** A follower persists first: its acknowledgement is on the commit path, and applying is not. */
+  #persistThenApply(first: Ready): Ready[] {
+    const drainsBacklog = this.#backlog?.comesFirst && this.#raft.mayWriteLater && !hasSnapshotChunks(first);
+    const readies = drainsBacklog ? [first] : this.#persist(first);
+    for (const ready of readies) this.#applyAndRespond(ready);
+    return readies;
+  }
+
+  /** Fsyncs the queued writes and sends the messages that waited for them. Returns `first` and each later `Ready`. */
+  #persist(first: Ready): Ready[] {
+    const readies = [first];
+    // `flush` must check its time budget before a second batch is applied.
+    const mayApply = !hasCommittedEntries(first);
+    for (;;) {
+      const sequence = this.#batches.write(this.#nowMs);
+      if (sequence === undefined) return readies;
+      this.#raft.step({ kind: "persisted", sequence });
+      this.#backlog?.noteWritten();
+      readies.push(this.#takeReadyAndSend(mayApply));
+    }
+  }
+
+  /** Takes the core's next output, sends its messages and queues its disk writes. */
+  #takeReadyAndSend(mayApply = true): Ready {
     // One batch at a time: each may take milliseconds.
     const ready = this.#raft.ready(mayApply && !this.isResting ? 1 : 0);
     requireSoundState(ready.events, this.#options.raft.id, this.#store.programName);
@@ -367,8 +385,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     return ready;
   }
 
-  /** Applies what is committed, answers, and all else that nobody waits for at a disk. */
-  #finish(ready: Ready): void {
+  #applyAndRespond(ready: Ready): void {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted);
     this.applyAll(ready.committed);
     for (const token of ready.reads) this.#requests.readable(token);
@@ -379,15 +396,6 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
       this.#output.tell(event);
       if (event.kind === "role") this.#requests.noteRole(event);
     }
-  }
-
-  /** Makes the waiting batches durable, and says so. Returns whether there were any. */
-  #write(): boolean {
-    const sequence = this.#batches.write(this.#nowMs);
-    if (sequence === undefined) return false;
-    this.#raft.step({ kind: "persisted", sequence });
-    this.#backlog?.noteWritten();
-    return true;
   }
 
   protected applyAll(committed: readonly Entry[]): void {
@@ -447,4 +455,12 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
   #nameCluster(): void {
     this.#options.storage.nameCluster(this.#store.configuration?.clusterUid ?? "");
   }
+}
+
+function hasCommittedEntries(ready: Ready): boolean {
+  return ready.committed.length > 0;
+}
+
+function hasSnapshotChunks(ready: Ready): boolean {
+  return ready.chunksToStore.length > 0;
 }

@@ -59,7 +59,7 @@ function clusterOfOne() {
   };
   const replica = new Replica<string, ReplicatedState<Sleeper>>(
     options,
-    { send: () => {}, answer: () => {}, tell: (event) => event.kind === "clockJump" && jumps.push(event) },
+    { send: () => {}, respond: () => {}, tell: (event) => event.kind === "clockJump" && jumps.push(event) },
     0,
   );
   let nowMs = 0;

@@ -35,7 +35,7 @@ function levelledReplica(voters = [1, 2]) {
       snapshotAfterBytes: 1_000_000,
       snapshotChunkBytes: 1_000,
     },
-    { send: () => {}, answer: (_asker, responses) => answers.push(...responses), tell: () => {} },
+    { send: () => {}, respond: (_asker, responses) => answers.push(...responses), tell: () => {} },
     0,
   );
   let sequence = 0;

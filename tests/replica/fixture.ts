@@ -63,13 +63,13 @@ export class Fixture {
           this.sent.push({ to, message });
           this.did.push(`send ${message.type} to ${to}`);
         },
-        answer: (luid, responses) => {
+        respond: (luid, responses) => {
           if (this.isReaderSlow) return void this.unread.push(responses);
           this.answers.set(luid, [...responses]);
           this.did.push(`answer ${luid}`);
         },
         subscribed: (_luid, news) => this.subscriptions.push(news),
-        answered: () => {
+        flushResponses: () => {
           if (this.did.at(-1)?.startsWith("answer ")) this.did.push("answers leave");
         },
         applied: (_entry, index) => {

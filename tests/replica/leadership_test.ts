@@ -18,7 +18,7 @@ class Reign {
   constructor() {
     const output = {
       send: () => {},
-      answer: (luid: string, responses: Iterable<ClientResponse>) => {
+      respond: (luid: string, responses: Iterable<ClientResponse>) => {
         assertEquals(this.answers.has(luid), false, `${luid} is answered twice`);
         this.answers.set(luid, [...responses]);
       },

@@ -135,7 +135,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
    *
    * @param ended for responses that are no array: called once, when the last is made or the connection has gone
    */
-  answer(transactionId: string, responses: Iterable<ClientResponse>, ended?: () => void): boolean {
+  enqueue(transactionId: string, responses: Iterable<ClientResponse>, ended?: () => void): boolean {
     if (this.#isGone) {
       ended?.();
       return false;

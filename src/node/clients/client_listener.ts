@@ -231,25 +231,25 @@ export class ClientListener {
     return this.#shortAnswers.hasRoom;
   }
 
-  /** Answers a request. Call this once for each. If the client has gone, nothing happens. */
-  answer(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
+  /** Sends the response, unless the client has disconnected, and releases the request's memory budget. */
+  completeRequest(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
     const { client, transactionId, bytes, isAnswered } = asker;
     if (isAnswered) return;
     asker.isAnswered = true;
     const answerBytes = Array.isArray(responses)
-      ? this.#answer(client, transactionId, responses)
-      : this.#answerLater(asker, responses);
+      ? this.#send(client, transactionId, responses)
+      : this.#sendPages(asker, responses);
     if (asker.answerBytes > 0) this.#lastReadBytes = answerBytes;
     this.#writing.unread.change(-asker.answerBytes);
     this.#pending.change(-bytes);
   }
 
   /** A long answer keeps its request until the client has taken the answers before it. */
-  #answerLater({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
+  #sendPages({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
     const release = this.#answering.hold(client, bytes + LONG_ANSWER_BYTES);
-    if (release !== undefined) return this.#answer(client, transactionId, responses, release);
+    if (release !== undefined) return this.#send(client, transactionId, responses, release);
     this.refusals.add("busy");
-    return this.#answer(client, transactionId, [noRoomFor("the reads that wait for slow readers")]);
+    return this.#send(client, transactionId, [noRoomFor("the reads that wait for slow readers")]);
   }
 
   /** Sends news to the client of a request from now on. */
@@ -261,7 +261,9 @@ export class ClientListener {
       : this.#subscribed.hold(client, bytes + SUBSCRIPTION_BYTES + news.sizeBytes);
     if (release === undefined) {
       news.end();
-      return this.answer(asker, [tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined)]);
+      return this.completeRequest(asker, [
+        tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined),
+      ]);
     }
     asker.isAnswered = true;
     client.tell(transactionId, news, () => this.#writeSoon(client), release);
@@ -276,15 +278,15 @@ export class ClientListener {
     for (const client of clients) client.write();
   }
 
-  /** Returns how many bytes of the answer were made now. */
-  #answer(
+  /** Queues responses for the next flush. Returns the number of bytes encoded; pages are encoded later. */
+  #send(
     client: ClientConnection,
     transactionId: string,
     responses: Iterable<ClientResponse>,
     ended?: () => void,
   ): number {
     const bytesBefore = client.owedBytes;
-    if (client.answer(transactionId, responses, ended)) this.#writeSoon(client);
+    if (client.enqueue(transactionId, responses, ended)) this.#writeSoon(client);
     const bytes = client.owedBytes - bytesBefore;
     this.#shortAnswers.spend(bytes);
     return bytes;
@@ -380,7 +382,7 @@ export class ClientListener {
     if (refusal !== undefined) {
       const answer = "type" in refusal ? refusal : notAllowed(refusal, client.stream);
       if (answer.type === "ErrorResponse") this.refusals.add(answer.code);
-      this.#answer(client, transactionId, [answer]);
+      this.#send(client, transactionId, [answer]);
       return client.hasRoomForMore;
     }
     if (message.type === "UnsubscribeRequest") client.tellNoMore(message.subscription);
@@ -453,7 +455,7 @@ export class ClientListener {
 
   #refuse(client: ClientConnection, transactionId: string, refusal: ClientResponse): void {
     client.expectAnswer();
-    this.#answer(client, transactionId, [refusal]);
+    this.#send(client, transactionId, [refusal]);
   }
 }
 

@@ -149,7 +149,7 @@ export class Narrator {
   }
 
   /** Returns the same responses. If somebody wants to see them, each is shown when it leaves. */
-  answered(asker: Asker, responses: Iterable<ClientResponse>): Iterable<ClientResponse> {
+  logResponses(asker: Asker, responses: Iterable<ClientResponse>): Iterable<ClientResponse> {
     if (!this.#showsClients) return responses;
     // What was read already must leave before the next write, which may change its bytes.
     return Array.isArray(responses) ? [...this.#told(asker, responses)] : this.#told(asker, responses);

@@ -44,10 +44,10 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
       { ...options, storage: measuredStorage(options.storage, metrics.syncs, now) },
       {
         ...output,
-        answer: (asker, responses) => {
+        respond: (asker, responses) => {
           if (asker.timed !== undefined) this.#noteAnswer(asker.timed);
           noteRefusal(metrics, responses);
-          output.answer(asker, responses);
+          output.respond(asker, responses);
         },
         tell: (event) => {
           metrics.tell(event);

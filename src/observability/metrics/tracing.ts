@@ -77,10 +77,10 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
           output.send(to, message);
           outgoing.headers = undefined;
         },
-        answer: (asker, responses) => {
+        respond: (asker, responses) => {
           this.#requests.get(asker)?.end();
           this.#requests.delete(asker);
-          output.answer(asker, responses);
+          output.respond(asker, responses);
         },
       },
       nowMs,

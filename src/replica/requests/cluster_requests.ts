@@ -32,9 +32,9 @@ export class ClusterRequests<Asker> {
   }
 
   handle(asker: Asker, request: ForServer): void {
-    const { raft, answer, refusalOfMore, nextToken } = this.#desk;
+    const { raft, respond, refusalOfMore, nextToken } = this.#desk;
     const refusal = refusalOfMember(request) ?? refusalOfMore();
-    if (refusal !== undefined) return answer(asker, [refusal]);
+    if (refusal !== undefined) return respond(asker, [refusal]);
     const token = nextToken();
     this.#asked.set(token, { asker, type: request.type });
     switch (request.type) {
@@ -75,20 +75,20 @@ export class ClusterRequests<Asker> {
   transferred({ token, leader }: Transferred): void {
     this.#endHandOver(token, undefined);
     const asked = this.#take(token);
-    if (asked !== undefined) this.#desk.answer(asked.asker, [{ type: "TransferResponse", leader }]);
+    if (asked !== undefined) this.#desk.respond(asked.asker, [{ type: "TransferResponse", leader }]);
   }
 
   readable(token: number): void {
-    const { raft, clusterId, answer } = this.#desk;
+    const { raft, clusterId, respond } = this.#desk;
     const asked = this.#take(token);
-    if (asked?.type === "MembersRequest") answer(asked.asker, [membersOf(clusterId, raft.view())]);
+    if (asked?.type === "MembersRequest") respond(asked.asker, [membersOf(clusterId, raft.view())]);
   }
 
   /** Answers all that wait, because the node stops. */
   stop(): void {
     for (const { asker, type } of this.#asked.values()) {
       // The successor may have been told to stand.
-      this.#desk.answer(asker, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
+      this.#desk.respond(asker, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
     }
     this.#asked.clear();
   }

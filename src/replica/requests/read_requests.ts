@@ -51,14 +51,14 @@ export class ReadRequests<Asker> {
   }
 
   handle(asker: Asker, request: Read): void {
-    const { store, answer, refusalOfMore } = this.#desk;
+    const { store, respond, refusalOfMore } = this.#desk;
     if (request.type !== "QueryRequest" && store.ownRequests === undefined) {
-      return answer(asker, [unknownToMachine(store.machine.name)]);
+      return respond(asker, [unknownToMachine(store.machine.name)]);
     }
     if (request.mode === "stale") return this.#answerStale(asker, this.#copyOf(request));
     const refusal = refusalOfMore();
     if (refusal === undefined) this.#queue.add(asker, this.#copyOf(request));
-    else answer(asker, [refusal]);
+    else respond(asker, [refusal]);
   }
 
   /** Asks the server for those that have come since the last time, and answers more of those that it has allowed. */
@@ -82,7 +82,7 @@ export class ReadRequests<Asker> {
 
   /** Answers all that wait, because the node stops. */
   stop(): void {
-    for (const { asker } of [...this.waiting()]) this.#desk.answer(asker, [shuttingDown("notDone")]);
+    for (const { asker } of [...this.waiting()]) this.#desk.respond(asker, [shuttingDown("notDone")]);
     this.#queue.clear();
   }
 
@@ -108,16 +108,16 @@ export class ReadRequests<Asker> {
 
   /** A state that may have lost something answers nothing: an empty disk knows of no key. */
   #answerStale(asker: Asker, read: Read): void {
-    const { raft, answer } = this.#desk;
-    if (raft.view().role === "rejoining") answer(asker, [rejoining(raft.view())]);
+    const { raft, respond } = this.#desk;
+    if (raft.view().role === "rejoining") respond(asker, [rejoining(raft.view())]);
     else this.#answerFromHere(asker, read, () => ageOf(raft.view()));
   }
 
   /** Answers from the state machine as it is, or as it will be when there is room for the answer: that is as right. */
   #answerFromHere(asker: Asker, read: Read, ageNow: () => Age): void {
-    const { store, answer } = this.#desk;
+    const { store, respond } = this.#desk;
     const seen = () => seenAt(store.versionAt(store.lastApplied), ageNow());
-    answer(
+    respond(
       asker,
       read.type === "QueryRequest"
         ? answersTo(read.question, store.machine, seen)

@@ -36,7 +36,7 @@ export interface RequestDesk<Asker> {
   readonly pace: Pick<ApplyPace, "count">;
   readonly clusterId: string;
   readonly writeObstacle: () => WriteObstacle;
-  readonly answer: (asker: Asker, responses: Iterable<ClientResponse>) => void;
+  readonly respond: (asker: Asker, responses: Iterable<ClientResponse>) => void;
   readonly principal: (requester: Asker) => Principal | undefined;
   /** A new number by which the server knows a request. */
   readonly nextToken: () => number;

@@ -75,31 +75,30 @@ export class Requests<Asker> {
     switch (request.type) {
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();
-        return this.#answer(asker, { type: "PingResponse", node: id, role, leader });
+        return this.#options.respond(asker, [{ type: "PingResponse", node: id, role, leader }]);
       }
       case "HelloRequest":
-        return this.#answer(
-          asker,
+        return this.#options.respond(asker, [
           hello(this.#options.clusterId, this.#raft.view().id, this.#raft.committedConfiguration),
-        );
+        ]);
       case "StatusRequest":
-        return this.#answer(asker, {
+        return this.#options.respond(asker, [{
           ...statusOf(this.#raft.view(), this.#options.store, this.#options.hostFacts()),
           clusterId: this.#options.clusterId,
           clusterUid: this.#raft.committedConfiguration.clusterUid,
-        });
+        }]);
       case "SnapshotRequest":
-        if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
+        if (this.#isStopping) return this.#options.respond(asker, [shuttingDown("notDone")]);
         return this.#options.requestSnapshot(asker);
       case "ExplainRequest":
-        return this.#answer(asker, this.explanation());
+        return this.#options.respond(asker, [this.explanation()]);
       case "ConsoleRequest":
-        return this.#answer(asker, noConsole()); // a node that has one answers these itself
+        return this.#options.respond(asker, [noConsole()]); // a node that has one answers these itself
       case "SubscribeRequest":
         if (this.#refusesMachine(asker, request)) return;
         return this.#subscribe(asker, request.question.slice());
       case "UnsubscribeRequest":
-        return this.#answer(asker, { type: "UnsubscribeResponse" }); // a node with subscriptions handles it itself
+        return this.#options.respond(asker, [{ type: "UnsubscribeResponse" }]); // a node with subscriptions handles it itself
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
@@ -169,7 +168,7 @@ export class Requests<Asker> {
       this.cluster.takeRefused(refused);
     const view = this.#raft.view();
     const response = refusalOf(refused) ?? notLeader(view, this.#raft.addressOf(view.leader));
-    for (const asker of askers) this.#answer(asker, response);
+    for (const asker of askers) this.#options.respond(asker, [response]);
   }
 
   readable(token: number): void {
@@ -186,10 +185,12 @@ export class Requests<Asker> {
 
   /** Shows the state as it is here: a client that has to be sure of earlier writes reads first. */
   #subscribe(asker: Asker, question: Uint8Array): void {
-    if (this.#isStopping) return this.#answer(asker, shuttingDown("notDone"));
-    if (this.#raft.view().role === "rejoining") return this.#answer(asker, rejoining(this.#raft.view()));
+    if (this.#isStopping) return this.#options.respond(asker, [shuttingDown("notDone")]);
+    if (this.#raft.view().role === "rejoining") {
+      return this.#options.respond(asker, [rejoining(this.#raft.view())]);
+    }
     const news = newsFor(this.#options.store, question, () => this.#isIsolated());
-    if (!(news instanceof NewsStream)) return this.#answer(asker, news);
+    if (!(news instanceof NewsStream)) return this.#options.respond(asker, [news]);
     if (this.#streams.add(news).size === 1) this.#raft.step({ kind: "watched", isWatched: true });
     news.onOver = () => {
       this.#streams.delete(news);
@@ -208,7 +209,7 @@ export class Requests<Asker> {
   #refusesMachine(asker: Asker, { machine: wanted }: MachineField): boolean {
     const { name } = this.#options.store.machine;
     if (wanted === undefined || wanted === name) return false;
-    this.#answer(asker, otherMachine(name, wanted));
+    this.#options.respond(asker, [otherMachine(name, wanted)]);
     return true;
   }
 
@@ -218,9 +219,5 @@ export class Requests<Asker> {
     return this.writes.size + this.reads.size + this.cluster.size >= maxPending
       ? busy(maxPending)
       : undefined;
-  }
-
-  #answer(asker: Asker, response: ClientResponse): void {
-    this.#options.answer(asker, [response]);
   }
 }

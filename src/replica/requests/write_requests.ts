@@ -56,7 +56,7 @@ export class WriteRequests<Asker> {
   handle(asker: Asker, request: Write): void {
     const refusal = this.#refusalOf(request) ?? this.#desk.refusalOfMore();
     const { store, pace, principal } = this.#desk;
-    if (refusal !== undefined) return this.#answer(asker, refusal);
+    if (refusal !== undefined) return this.#desk.respond(asker, [refusal]);
     this.#proposals.add(asker, request, principal(asker), store.ownRequests, pace.count);
   }
 
@@ -80,12 +80,12 @@ export class WriteRequests<Asker> {
 
   applied(entry: Entry, index: number, result: WriteResult | undefined): void {
     const write = this.#logged.take(index, result?.kind === "done" ? result.index : 0);
-    if (write !== undefined) this.#answer(write.asker, this.#outcomeOf(entry, write, result));
+    if (write !== undefined) this.#desk.respond(write.asker, [this.#outcomeOf(entry, write, result)]);
   }
 
   /** This node no longer knows what the entries up to `index` were for. */
   loseUpTo(index: number): void {
-    for (const asker of this.#logged.takeUpTo(index)) this.#answer(asker, leadershipLost());
+    for (const asker of this.#logged.takeUpTo(index)) this.#desk.respond(asker, [leadershipLost()]);
   }
 
   /** The next leader may commit what is in the log here, or replace it. These clients have to ask there. */
@@ -97,9 +97,9 @@ export class WriteRequests<Asker> {
   /** Answers all that wait, because the node stops. */
   stop(): void {
     for (const { askers } of [...this.#proposals]) {
-      for (const asker of askers) this.#answer(asker, shuttingDown("notDone"));
+      for (const asker of askers) this.#desk.respond(asker, [shuttingDown("notDone")]);
     }
-    for (const asker of this.#logged.takeUpTo(Infinity)) this.#answer(asker, shuttingDown("unknown"));
+    for (const asker of this.#logged.takeUpTo(Infinity)) this.#desk.respond(asker, [shuttingDown("unknown")]);
     this.#proposals.clear();
   }
 
@@ -135,9 +135,5 @@ export class WriteRequests<Asker> {
     return type === "PutRequest" || type === "DeleteRequest"
       ? ownRequestsOf(store).responseTo(type, result.index, result.result)
       : submitResponse(result.index, result.result);
-  }
-
-  #answer(asker: Asker, response: ClientResponse): void {
-    this.#desk.answer(asker, [response]);
   }
 }

@@ -22,7 +22,7 @@ export interface SnapshotWorkOptions<Asker> {
   /** The term of the entry at an index that is applied. */
   readonly termAt: (index: number) => number | undefined;
   readonly tell: (event: ReplicaEvent) => void;
-  readonly answer: (asker: Asker, response: ClientResponse) => void;
+  readonly respond: (asker: Asker, responses: [ClientResponse]) => void;
 }
 
 export class SnapshotWork<Asker> {
@@ -65,10 +65,10 @@ export class SnapshotWork<Asker> {
 
   /** A client wants one now. */
   request(asker: Asker, nowMs: number): void {
-    const { storage: { snapshot }, store: { lastApplied }, answer } = this.#options;
-    if (lastApplied === 0) return answer(asker, nothingYet());
+    const { storage: { snapshot }, store: { lastApplied }, respond } = this.#options;
+    if (lastApplied === 0) return respond(asker, [nothingYet()]);
     if (snapshot?.index === lastApplied && !this.isDamaged && !this.#findsRemoved(snapshot)) {
-      return answer(asker, this.#responseOf(snapshot));
+      return respond(asker, [this.#responseOf(snapshot)]);
     }
     this.#askers.push(asker);
     if (!this.#taking.isUnderWay) this.#begin(nowMs);
@@ -99,17 +99,17 @@ export class SnapshotWork<Asker> {
       case "taken": {
         const { index, totalBytes } = result.info;
         this.#options.tell({ kind: "snapshotTaken", index, totalBytes });
-        this.answerAll(this.#responseOf(result.info));
+        this.respondToAll(this.#responseOf(result.info));
         return result.info;
       }
     }
   }
 
   /** Whoever waits for a snapshot is told `response`. */
-  answerAll(response: ClientResponse): void {
+  respondToAll(response: ClientResponse): void {
     const askers = this.#askers;
     this.#askers = [];
-    for (const asker of askers) this.#options.answer(asker, response);
+    for (const asker of askers) this.#options.respond(asker, [response]);
   }
 
   /** Gives up the one that is under way. */
@@ -133,7 +133,7 @@ export class SnapshotWork<Asker> {
   noteInstalled(): void {
     this.#taking.noteInstalled();
     const { snapshot } = this.#options.storage;
-    if (snapshot !== undefined) this.answerAll(this.#responseOf(snapshot));
+    if (snapshot !== undefined) this.respondToAll(this.#responseOf(snapshot));
   }
 
   #findsRemoved(snapshot: SnapshotInfo): boolean {
@@ -157,7 +157,7 @@ export class SnapshotWork<Asker> {
   #fail(reason: string): void {
     this.#failure = reason;
     this.#options.tell({ kind: "snapshotFailed", reason });
-    this.answerAll(snapshotFailed(reason));
+    this.respondToAll(snapshotFailed(reason));
   }
 
   #responseOf({ index, totalBytes }: SnapshotInfo): ClientResponse {

@@ -66,7 +66,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     const watched: ReplicaOutput<ClientAsker> = {
       ...output,
       send: (to, message) => this.#send(to, message),
-      answer: (asker, responses) => this.#answer(asker, responses),
+      respond: (asker, responses) => this.#checkAndRespond(asker, responses),
       tell: (event) => {
         this.#noteEvent(event);
         output.tell(event);
@@ -140,7 +140,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
   #ask(asker: ClientAsker, request: ReplicaRequest): void {
     const answer = this.#watch.hooks.answer?.(request, this);
     if (answer === undefined) super.request(asker, request);
-    else this.#answer(asker, [answer]);
+    else this.#checkAndRespond(asker, [answer]);
   }
 
   // -------------------------------------------------------------------------------------- what comes out
@@ -155,19 +155,19 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     this.#output.send(to, world.checker.wrongStates.asSeenBy(node, sent));
   }
 
-  #answer(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
+  #checkAndRespond(asker: ClientAsker, responses: Iterable<ClientResponse>): void {
     const { node, world, hooks: { respond }, trueMs } = this.#watch;
     if (asker === ONLOOKER) return judgeForOnlooker(node, world, [...responses]);
     const asked = this.#asked.get(asker);
     this.#asked.delete(asker);
-    if (!Array.isArray(responses) || asked === undefined) return this.#output.answer(asker, responses);
+    if (!Array.isArray(responses) || asked === undefined) return this.#output.respond(asker, responses);
     const left: readonly ClientResponse[] = respond?.(responses) ?? responses;
     const [first] = left;
     if (first !== undefined) {
       const { remoteHost } = asker.client.stream;
       world.onAnswer(node, remoteHost, asked.request, first, { askedMs: asked.askedMs, departMs: trueMs() });
     }
-    this.#output.answer(asker, left);
+    this.#output.respond(asker, left);
   }
 
   #noteEvent(event: ReplicaEvent): void {

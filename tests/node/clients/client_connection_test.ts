@@ -43,7 +43,7 @@ function connectionOn(
 
 /** As the listener does it: what is answered in one turn leaves after it. */
 function answer(client: ClientConnection, id: string, responses: Iterable<ClientResponse>): void {
-  if (client.answer(id, responses)) queueMicrotask(() => client.write());
+  if (client.enqueue(id, responses)) queueMicrotask(() => client.write());
 }
 
 function pong(node: number): ClientResponse {
@@ -78,10 +78,10 @@ testOnLoopback(
     using pair = await SocketPair.open();
     const client = connectionOn(pair);
     for (let i = 0; i < 3; i++) client.expectAnswer();
-    assertEquals(client.answer("a", [pong(1)]), true);
-    assertEquals(client.answer("b", [pong(2)]), false, "it is to be written already");
+    assertEquals(client.enqueue("a", [pong(1)]), true);
+    assertEquals(client.enqueue("b", [pong(2)]), false, "it is to be written already");
     client.write();
-    assertEquals(client.answer("c", [pong(3)]), false, "it is being written");
+    assertEquals(client.enqueue("c", [pong(3)]), false, "it is being written");
     await told((done) => client.whenAnswered(done));
     pair.near.close();
     assertEquals(pongsIn(await readToEnd(pair.far)), ["a: 1", "b: 2", "c: 3"]);
@@ -264,7 +264,7 @@ testOnLoopback("a client that has taken all, and waits for room that others hold
   const client = connectionOn(pair, { unread });
   const all = countToEnd(pair.far);
   client.expectAnswer();
-  client.answer("long", flood({ count: 0 }));
+  client.enqueue("long", flood({ count: 0 }));
   client.write();
   unread.change(FLOOD_BYTES);
   await until(() => unread.isWanted, "it waits for room");
@@ -401,7 +401,7 @@ testOnLoopback(
     });
     const seen = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
     const askings = [
-      (client: ClientConnection) => client.answer("a", answersTo(new Uint8Array(), machine, () => seen)),
+      (client: ClientConnection) => client.enqueue("a", answersTo(new Uint8Array(), machine, () => seen)),
       (client: ClientConnection) =>
         client.tell("b", new NewsStream(new ReplicatedState(machine), new Uint8Array()), () => {}, () => {}),
     ];

@@ -61,7 +61,7 @@ class Fixture implements AsyncDisposable {
       trust: { clusterId: HOME.clusterId, tls: undefined },
       request: (asker, request) => {
         this.asked.push({ asker, request });
-        if (this.answersAtOnce) this.listener.answer(asker, [PONG]);
+        if (this.answersAtOnce) this.listener.completeRequest(asker, [PONG]);
       },
     });
     this.listener.listenAt(new AcceptingPort([listener]));
@@ -80,7 +80,7 @@ class Fixture implements AsyncDisposable {
 
   answer(asker: ClientAsker | undefined, responses: Iterable<ClientResponse>): void {
     if (asker === undefined) throw new Error("nobody asked");
-    this.listener.answer(asker, responses);
+    this.listener.completeRequest(asker, responses);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -131,7 +131,7 @@ testOnLoopback(
 );
 
 testOnLoopback(
-  "ClientListener.answer() does nothing for a client that has gone, or a second time",
+  "ClientListener.completeRequest() does nothing for a client that has gone, or a second time",
   async () => {
     await using fixture = new Fixture();
     const gone = await fixture.connect();

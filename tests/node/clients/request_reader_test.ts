@@ -49,7 +49,7 @@ class Talk {
       refuse: (transactionId, refusal) => {
         this.refused.push(transactionId);
         client.expectAnswer();
-        client.answer(transactionId, [refusal]);
+        client.enqueue(transactionId, [refusal]);
       },
       broken() {},
       ended() {},

@@ -82,7 +82,7 @@ for (const limit of LIMITS_BYTES) {
           client.expectAnswer();
           // Long ones are made when there is room for them, short ones at once; some of each kind the other way round.
           const isLater = (one.values[0]?.length ?? 0) > 10 !== (at % 7 === 0);
-          if (client.answer(one.id, isLater ? laterOf(one) : [...laterOf(one)])) client.write();
+          if (client.enqueue(one.id, isLater ? laterOf(one) : [...laterOf(one)])) client.write();
           if (at % 5 === 0) await pause(0);
         }
         received ??= readToEnd(pair.far);

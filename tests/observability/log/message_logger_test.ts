@@ -42,7 +42,7 @@ Deno.test("what clients ask is told to those who want it, and what they ask by t
   narrator.asked(ASKER, { type: "HelloRequest", clusterId: "", clusterUid: "" });
   narrator.asked(ASKER, { type: "StatusRequest" });
   narrator.asked(ASKER, { type: "PingRequest" });
-  const answers = [...narrator.answered(ASKER, [{ type: "PutResponse", index: 3 }])];
+  const answers = [...narrator.logResponses(ASKER, [{ type: "PutResponse", index: 3 }])];
   assertEquals(answers, [{ type: "PutResponse", index: 3 }]);
   assertEquals(deaf.heard, []);
   const told = ["client-request-1 asks: are you there?", "client-request-1 is answered: written at entry 3"];
@@ -52,7 +52,7 @@ Deno.test("what clients ask is told to those who want it, and what they ask by t
 
 Deno.test("where nobody wants to know, answers pass as they are", () => {
   const responses = [{ type: "PutResponse", index: 3 }] as const;
-  assertEquals(narratorOf().answered(ASKER, responses) === responses, true);
+  assertEquals(narratorOf().logResponses(ASKER, responses) === responses, true);
 });
 
 Deno.test("a class sees a client that asks in vain twice, and again when something has happened", () => {
@@ -60,7 +60,7 @@ Deno.test("a class sees a client that asks in vain twice, and again when somethi
   const narrator = narratorOf({ log: (line) => lines.push(line), clientMsgs: true, isPolite: true });
   const ask = () => {
     narrator.asked(ASKER, { type: "GetRequest", key: new TextEncoder().encode("motto"), mode: "leader" });
-    const answers = narrator.answered(ASKER, [{
+    const answers = narrator.logResponses(ASKER, [{
       type: "RedirectResponse",
       leader: 3,
       host: "c",

@@ -30,7 +30,7 @@ Deno.test("a follower that gets a write later than the others gets its trace too
         const parent = outgoing.headers && traceParentIn(outgoing.headers);
         if (parent !== undefined) traced.push([to, parent.traceId]);
       },
-      answer: () => {},
+      respond: () => {},
       tell: () => {},
     },
     0,

@@ -25,7 +25,7 @@ Deno.test("a snapshot that is known to be damaged is not given as the answer, an
     afterBytes: Infinity,
     termAt: () => 1,
     tell() {},
-    answer: (_asker, { type }) => answers.push(type),
+    respond: (_asker, [{ type }]) => answers.push(type),
   });
   work.request("before", 0);
   work.replace(snapshot, "a bit has flipped");

@@ -62,7 +62,7 @@ class Node {
       },
       {
         send: (to, message) => this.sent.push({ to, message }),
-        answer: (luid, responses) => this.answers.set(luid, [...responses]),
+        respond: (luid, responses) => this.answers.set(luid, [...responses]),
         tell: (event) => this.events.push(event),
       },
       this.nowMs,
