@@ -3,10 +3,10 @@
  * format. The program is `drafty.ts`.
  *
  * ```ts ignore
- * import { defaultClusterConfig, DraftyClient } from "@drafty/drafty";
+ * import { defaultClusterConfig, RpcClient } from "@drafty/drafty";
  *
  * const servers = defaultClusterConfig().nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
- * using client = new DraftyClient({ servers });
+ * using client = new RpcClient({ servers });
  * await client.put("colour", "green");
  * console.log(new TextDecoder().decode(await client.get("colour")));
  * ```

@@ -136,7 +136,7 @@ class Client:
                 continue
             if is_write and answer["outcome"] == "unknown":
                 failure = Unknown
-            if code in ("badRequest", "notNow", "unauthenticated", "forbidden"):
+            if code in ("badRequest", "failedPrecondition", "unauthenticated", "forbidden"):
                 break
             if code in ("busy", "noSpace"):
                 time.sleep(min(answer["retryAfterMs"] / 1000, max(0, deadline - time.monotonic())))
@@ -178,7 +178,7 @@ class Client:
         except (OSError, ProtocolError) as error:
             self.close()  # a late answer must not be taken for that of the next request
             message = f"{self.server[0]}:{self.server[1]}: {error}"
-            return "ErrorResponse", {"code": "noAnswer", "outcome": outcome, "message": message}
+            return "ErrorResponse", {"code": "timeout", "outcome": outcome, "message": message}
 
     def exchange(self, request, fields):
         transaction = secrets.token_hex(4)
@@ -216,8 +216,8 @@ AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
 CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(range(33), is_text=True)}
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
 CODE = (
-    "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "notNow",
-    "otherCluster", "unauthenticated", "forbidden",
+    "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "failedPrecondition",
+    "clusterMismatch", "unauthenticated", "forbidden",
 )
 REFUSAL = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
 

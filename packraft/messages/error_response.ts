@@ -25,9 +25,9 @@ export type ErrorResponse = {
     /** The node cannot write: its disk is full, unless `reason` names another obstacle. Reads go on. */
     | "noSpace"
     /** It cannot be done as things stand; the text says why. Nothing is gained by asking again at once. */
-    | "notNow"
+    | "failedPrecondition"
     /** The request is for another cluster than the one that this node belongs to. */
-    | "otherCluster"
+    | "clusterMismatch"
     /** The cluster wants to know who asks, and the client sent no token, or one that it does not know. */
     | "unauthenticated"
     /** This client may not do that, or not to these keys. */
@@ -50,8 +50,8 @@ export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
     "staleSequence",
     "shuttingDown",
     "noSpace",
-    "notNow",
-    "otherCluster",
+    "failedPrecondition",
+    "clusterMismatch",
     "unauthenticated",
     "forbidden",
   ),

@@ -5,7 +5,12 @@
  * @module
  */
 import type { DraftyError } from "../../packraft/drafty_error.ts";
-import type { NotNowError, RefusedError, RequestError, UnauthenticatedError } from "../client/errors.ts";
+import type {
+  FailedPreconditionError,
+  RejectedError,
+  RequestError,
+  UnauthenticatedError,
+} from "../client/errors.ts";
 import type { ConfigError } from "../config/errors.ts";
 import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../diagnostics/explain/advice.ts";
 import { forCount, nodeList } from "../diagnostics/explain/phrases.ts";
@@ -33,9 +38,9 @@ type HintedError =
   | DivergedError
   | IdentityError
   | ListenError
-  | NotNowError
+  | FailedPreconditionError
   | { readonly code: "outcomeUnknown" }
-  | RefusedError
+  | RejectedError
   | RemovedError
   | RequestError
   | StorageIoError
@@ -89,12 +94,12 @@ export function hintOf(error: DraftyError): string | undefined {
       return 'keep it: "drafty log" shows its entries. To take part again, the node needs another, empty one';
     case "removed":
       return `to bring it back, register it again: drafty client register ${hinted.node} HOST:PEER:CLIENT`;
-    case "refused":
-      return hinted.refusal === "notU64" ? "drafty client put K N --as u64 makes it one" : undefined;
+    case "rejected":
+      return hinted.reason === "notU64" ? "drafty client put K N --as u64 makes it one" : undefined;
     case "outcomeUnknown":
       return "a write that had a --guid is safe to repeat with the same one";
     case "badRequest":
-    case "notNow":
+    case "failedPrecondition":
       return hintOfRefusal(hinted.reason);
     default:
       return undefined;

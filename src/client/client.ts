@@ -34,49 +34,49 @@ import {
   type CallOptions,
   checkedOptions,
   checkWhole,
-  type DraftyClientOptions,
-  type MachineCallOptions,
+  type ClientOptions,
+  type StateMachineCallOptions,
 } from "./options.ts";
 import { type Page, PageQueue } from "./transport/page_queue.ts";
-import type { Answers, Happened, StalePairs, StaleRead } from "./read_results.ts";
+import type { EventBatch, QueryResult, StalePairs, StaleRead } from "./read_results.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
 
-const PAGES_OPTIONS: OptionSchema = { ...CALL_OPTIONS, isStale: "boolean" };
-const MACHINE_OPTIONS: OptionSchema<MachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
-const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, isUrgent: "boolean" };
-const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, isStale: "boolean" };
+const PAGES_OPTIONS: OptionSchema = { ...CALL_OPTIONS, stale: "boolean" };
+const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
+const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean" };
+const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
 const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverNumber: "any" };
 
 /**
  * A client of a cluster. Any number of requests may be under way at once; they share one connection to the leader.
  *
  * ```ts ignore
- * import { DraftyClient } from "@drafty/drafty/client";
+ * import { RpcClient } from "@drafty/drafty/client";
  *
- * using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: 9001 }] });
+ * using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 9001 }] });
  * await client.put("colour", "green");
  * const value = await client.get("colour");
  * ```
  *
- * All methods reject with a `ClientError`: `NoLeaderError`, `UnreachableError`, `NoAnswerError`, `OutcomeUnknownError`
+ * All methods reject with a `ClientError`: `NoLeaderError`, `UnreachableError`, `TimeoutError`, `OutcomeUnknownError`
  * (a write may have taken effect), `ClientClosedError`, `PermissionError` or `RequestError`. A call that its `signal`
  * ends rejects with the reason of the signal. Strings are sent as UTF-8. The client does not copy bytes, and may have
  * to send them again: do not change a `Uint8Array` before the promise has settled.
  */
-export class DraftyClient {
+export class RpcClient {
   /** How many servers the client was told of. */
   readonly serverCount: number;
-  readonly #options: DraftyClientOptions;
+  readonly #options: ClientOptions;
   readonly #caller: Caller;
   readonly #writer: Writer;
   readonly #readFrom: "leader" | "any";
 
   /** Does not connect yet: the first request does. Throws a `RequestError` if an option is wrong. */
-  constructor(options: DraftyClientOptions) {
+  constructor(options: ClientOptions) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
@@ -150,9 +150,9 @@ export class DraftyClient {
    * holds those that the loop has not taken yet. If the node goes away before the end, this fails: read again from the
    * start.
    */
-  async *pages(options?: CallOptions & { readonly isStale?: boolean }): AsyncGenerator<StalePairs, void> {
+  async *pages(options?: CallOptions & { readonly stale?: boolean }): AsyncGenerator<StalePairs, void> {
     validateOptions("pages()", options, PAGES_OPTIONS);
-    const mode = options?.isStale === true ? "stale" : this.#readFrom;
+    const mode = options?.stale === true ? "stale" : this.#readFrom;
     for await (const page of this.#stream({ type: "DataRequest", mode }, options)) {
       const { pairs, appliedIndex, isAgeKnown, ageMs } = expected(page, "DataResponse");
       yield { pairs, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
@@ -163,19 +163,19 @@ export class DraftyClient {
    * Gives a command to the state machine that the cluster runs. Resolves when the command is committed and applied: to
    * the answer of the machine, and the index of the entry.
    *
-   * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `isUrgent` a command goes before
+   * A client has 1,024 writes or 16 MiB under way at most, and the others wait. With `urgent` a command goes before
    * those that wait: use it for a sign of life. Do not use it in a program that may run again under the same
    * `clientId`: its writes would get other sequences then.
    */
   submit(
     command: Uint8Array | string,
-    options?: MachineCallOptions & { readonly isUrgent?: boolean },
+    options?: StateMachineCallOptions & { readonly urgent?: boolean },
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
       validateOptions("submit()", options, SUBMIT_OPTIONS);
       const write = new Write(
         this.#writer,
-        submitTo(checkedMachine(options?.machine), options?.isUrgent),
+        submitTo(checkedMachine(options?.machine), options?.urgent),
         this.#caller.limits(options),
         resolve,
         reject,
@@ -186,24 +186,27 @@ export class DraftyClient {
   }
 
   /** Asks that state machine a question. Linearizable: the answers reflect every command that was answered before. */
-  async query(question: Uint8Array | string, options?: MachineCallOptions): Promise<readonly Uint8Array[]> {
+  async query(
+    question: Uint8Array | string,
+    options?: StateMachineCallOptions,
+  ): Promise<readonly Uint8Array[]> {
     validateOptions("query()", options, MACHINE_OPTIONS);
-    const { answers } = await this.queryOnce(question, options);
+    const { results: answers } = await this.queryOnce(question, options);
     return answers;
   }
 
   /** The same answers, and which state they come from. */
   async queryOnce(
     question: Uint8Array | string,
-    options?: MachineCallOptions & { readonly isStale?: boolean },
-  ): Promise<Answers> {
+    options?: StateMachineCallOptions & { readonly stale?: boolean },
+  ): Promise<QueryResult> {
     validateOptions("queryOnce()", options, QUERY_OPTIONS);
-    const mode = options?.isStale === true ? "stale" : this.#readFrom;
+    const mode = options?.stale === true ? "stale" : this.#readFrom;
     const responses = await this.#read(queryOf(question, mode, options), options);
     const pages = responses.map((response) => expected(response, "QueryResponse"));
     const [first] = pages;
     return {
-      answers: pages.flatMap(({ answers }) => [...answers]),
+      results: pages.flatMap(({ answers }) => [...answers]),
       appliedIndex: first?.appliedIndex ?? 0,
       ageMs: first?.isAgeKnown === true ? first.ageMs : undefined,
     };
@@ -214,28 +217,28 @@ export class DraftyClient {
    * loop has not taken yet. To end the query, stop the loop. If the node goes away before the end, this fails: ask again
    * from the start.
    */
-  async *answers(
+  async *queryStream(
     question: Uint8Array | string,
-    options?: MachineCallOptions & { readonly isStale?: boolean },
-  ): AsyncGenerator<Answers, void> {
+    options?: StateMachineCallOptions & { readonly stale?: boolean },
+  ): AsyncGenerator<QueryResult, void> {
     validateOptions("answers()", options, QUERY_OPTIONS);
-    const request = queryOf(question, options?.isStale === true ? "stale" : this.#readFrom, options);
+    const request = queryOf(question, options?.stale === true ? "stale" : this.#readFrom, options);
     for await (const page of this.#stream(request, options)) {
       const { answers, appliedIndex, isAgeKnown, ageMs } = expected(page, "QueryResponse");
-      yield { answers, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
+      yield { results: answers, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
     }
   }
 
   /**
    * What happens in that state machine from now on, as far as the question asks for it. One node tells it. The loop
    * ends when the machine has nothing more to tell. It fails if the node goes away or is cut off from the others, and
-   * with `TooSlowError` if more than 256 responses wait for it. `serverNumber` says which server to ask first, counted
+   * with `SlowConsumerError` if more than 256 responses wait for it. `serverNumber` says which server to ask first, counted
    * from 0; by default the leader.
    */
   subscribe(
     question: Uint8Array | string,
-    options?: MachineCallOptions & { readonly serverNumber?: number },
-  ): AsyncGenerator<Happened, void> {
+    options?: StateMachineCallOptions & { readonly serverNumber?: number },
+  ): AsyncGenerator<EventBatch, void> {
     const queue = new PageQueue(MAX_WAITING_NEWS);
     return interruptible(this.#subscribe(queue, question, options), () => queue.end({}));
   }
@@ -243,8 +246,8 @@ export class DraftyClient {
   async *#subscribe(
     queue: PageQueue,
     question: Uint8Array | string,
-    options?: MachineCallOptions & { readonly serverNumber?: number },
-  ): AsyncGenerator<Happened, void> {
+    options?: StateMachineCallOptions & { readonly serverNumber?: number },
+  ): AsyncGenerator<EventBatch, void> {
     validateOptions("subscribe()", options, SUBSCRIBE_OPTIONS);
     const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
     const request = {
@@ -254,7 +257,7 @@ export class DraftyClient {
     } as const;
     for await (const page of this.#stream(request, options, queue, options?.serverNumber)) {
       const { news, toldUpTo } = expected(page, "SubscribeResponse");
-      yield { news, toldUpTo };
+      yield { events: news, progressIndex: toldUpTo };
     }
   }
 
@@ -356,7 +359,7 @@ export class DraftyClient {
 
   /**
    * Types a line at the console of the first node that answers; an empty line asks for the news. What a line switches
-   * on lasts as long as the connection, so a client with `isOneShot` cannot use it.
+   * on lasts as long as the connection, so a client with `oneShot` cannot use it.
    */
   async console(line: string, options?: CallOptions): Promise<ConsoleResponse> {
     validateOptions("console()", options, CALL_OPTIONS);
@@ -365,8 +368,8 @@ export class DraftyClient {
   }
 
   /** Creates a client of the same cluster with the same options, but with its own session and connections. */
-  clone(): DraftyClient {
-    const clone = new DraftyClient({ ...this.#options, clientId: undefined });
+  clone(): RpcClient {
+    const clone = new RpcClient({ ...this.#options, clientId: undefined });
     const { leader } = this.#caller;
     if (leader !== undefined) clone.#caller.expectLeaderAt(leader);
     return clone;
@@ -462,7 +465,7 @@ export class DraftyClient {
 function queryOf(
   question: Uint8Array | string,
   mode: ReadMode,
-  options: MachineCallOptions | undefined,
+  options: StateMachineCallOptions | undefined,
 ): ClientRequestOf<"QueryRequest"> {
   const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
   return { type: "QueryRequest", question: bytes, mode, ...checkedMachine(options?.machine) };

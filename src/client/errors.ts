@@ -10,23 +10,23 @@ import { type AtomicResult, DraftyError, type Fault } from "../../packraft/mod.t
 export type ClientErrorCode =
   | "noLeader"
   | "unreachable"
-  | "noAnswer"
+  | "timeout"
   | "outcomeUnknown"
   | "sessionLost"
   | "clientClosed"
   | "noSpace"
-  | "notNow"
-  | "otherCluster"
+  | "failedPrecondition"
+  | "clusterMismatch"
   | "unauthenticated"
   | "forbidden"
   | "notPermitted"
   | "badRequest"
-  | "badAnswer"
-  | "refused"
+  | "protocolError"
+  | "rejected"
   | "lockBusy"
   | "leaseLost"
-  | "historyGone"
-  | "tooSlow";
+  | "compacted"
+  | "slowConsumer";
 
 /** Any failure of a request. */
 export abstract class ClientError extends DraftyError {
@@ -71,11 +71,11 @@ export class UnreachableError extends ClientError {
 }
 
 /** No answer came in time. Nothing was changed: the request was a read, or every node refused the write. */
-export class NoAnswerError extends ClientError {
+export class TimeoutError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "NoAnswerError";
+  override readonly name = "TimeoutError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "noAnswer";
+  override readonly code = "timeout";
   /** Who can do something about it. */
   override readonly fault = "cluster";
 }
@@ -137,11 +137,11 @@ export class NoSpaceError extends ClientError {
  * The cluster cannot do this at present: it cannot hand over to a silent node, or remove a node that the majority
  * needs. The message says why. The same request may succeed later.
  */
-export class NotNowError extends ClientError {
+export class FailedPreconditionError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "NotNowError";
+  override readonly name = "FailedPreconditionError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "notNow";
+  override readonly code = "failedPrecondition";
   /** Who can do something about it. */
   override readonly fault = "cluster";
   /** True only for a transfer whose successor was told to stand: that node may still be elected. */
@@ -155,11 +155,11 @@ export class NotNowError extends ClientError {
 }
 
 /** All servers belong to another cluster than the caller asked for. Nothing was done. */
-export class OtherClusterError extends ClientError {
+export class ClusterMismatchError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "OtherClusterError";
+  override readonly name = "ClusterMismatchError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "otherCluster";
+  override readonly code = "clusterMismatch";
   /** Who can do something about it. */
   override readonly fault = "operator";
 }
@@ -205,11 +205,11 @@ export class RequestError extends ClientError {
 }
 
 /** A node gave an answer that does not fit the request: it has a bug, or is no node of drafty. */
-export class BadAnswerError extends ClientError {
+export class ProtocolError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "BadAnswerError";
+  override readonly name = "ProtocolError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "badAnswer";
+  override readonly code = "protocolError";
   /** Who can do something about it. */
   override readonly fault = "program";
   /** Always true: such an answer does not say what the node has done. */
@@ -217,20 +217,19 @@ export class BadAnswerError extends ClientError {
 }
 
 /** The store refused a write that it understood: a sum on a text, or a lease that has ended. Nothing was done. */
-export class RefusedError extends ClientError {
+export class RejectedError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "RefusedError";
+  override readonly name = "RejectedError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "refused";
+  override readonly code = "rejected";
   /** Who can do something about it. */
   override readonly fault = "caller";
   /** The reason of the store, in one word. */
-  readonly refusal: AtomicResult["refusal"];
+  declare readonly reason: AtomicResult["refusal"];
 
   /** The message is one line for people. */
-  constructor(message: string, refusal: AtomicResult["refusal"]) {
-    super(message, refusal);
-    this.refusal = refusal;
+  constructor(message: string, reason: AtomicResult["refusal"]) {
+    super(message, reason);
   }
 }
 
@@ -258,11 +257,11 @@ export class LeaseLostError extends ClientError {
  * A watch cannot go on: the nodes no longer keep the changes up to `version`. Read the present entries, then watch
  * after the version of that read.
  */
-export class HistoryGoneError extends ClientError {
+export class CompactedError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "HistoryGoneError";
+  override readonly name = "CompactedError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "historyGone";
+  override readonly code = "compacted";
   /** Who can do something about it. */
   override readonly fault = "caller";
   /** The last version whose changes are gone. */
@@ -279,11 +278,11 @@ export class HistoryGoneError extends ClientError {
 }
 
 /** The loop of a subscription took its news more slowly than it came. It has had all up to here, and gets no more. */
-export class TooSlowError extends ClientError {
+export class SlowConsumerError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
-  override readonly name = "TooSlowError";
+  override readonly name = "SlowConsumerError";
   /** What is wrong, in one word for programs. */
-  override readonly code = "tooSlow";
+  override readonly code = "slowConsumer";
   /** Who can do something about it. */
   override readonly fault = "caller";
 }

@@ -5,31 +5,31 @@
  * @module
  */
 export { DraftyError, type Fault } from "../../packraft/mod.ts";
-export { DraftyClient } from "./client.ts";
-export type { Answers, Happened, ReadAge, StalePairs, StaleRead } from "./read_results.ts";
+export { RpcClient } from "./client.ts";
+export type { EventBatch, QueryResult, ReadAge, StalePairs, StaleRead } from "./read_results.ts";
 export { tlsPlatform } from "./transport/tls.ts";
-export type { CallOptions, DraftyClientOptions, MachineCallOptions } from "./options.ts";
+export type { CallOptions, ClientOptions, StateMachineCallOptions } from "./options.ts";
 export type { ClusterMember, ClusterMembers } from "./members.ts";
 export {
-  BadAnswerError,
   ClientClosedError,
   ClientError,
   type ClientErrorCode,
+  ClusterMismatchError,
+  CompactedError,
+  FailedPreconditionError,
   ForbiddenError,
-  HistoryGoneError,
   LeaseLostError,
   LockBusyError,
-  NoAnswerError,
   NoLeaderError,
   NoSpaceError,
-  NotNowError,
-  OtherClusterError,
   OutcomeUnknownError,
   PermissionError,
-  RefusedError,
+  ProtocolError,
+  RejectedError,
   RequestError,
   SessionLostError,
-  TooSlowError,
+  SlowConsumerError,
+  TimeoutError,
   UnauthenticatedError,
   UnreachableError,
 } from "./errors.ts";

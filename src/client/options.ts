@@ -24,7 +24,7 @@ const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
 export const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** The options of a client. */
-export interface DraftyClientOptions {
+export interface ClientOptions {
   /** The client addresses of some or all nodes. The client tries them in this order, but silent ones last. */
   readonly servers: readonly ServerAddress[];
   /**
@@ -49,7 +49,7 @@ export interface DraftyClientOptions {
    */
   readonly clientId?: Uint8Array | undefined;
   /** Whether each request opens a connection of its own, and closes it afterwards. */
-  readonly isOneShot?: boolean | undefined;
+  readonly oneShot?: boolean | undefined;
   /** Encrypts all connections, and makes sure that the servers are nodes of the cluster. */
   readonly tls?: TlsOptions | undefined;
   /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
@@ -74,7 +74,7 @@ export interface CallOptions {
 }
 
 /** The options of a command or a question. */
-export interface MachineCallOptions extends CallOptions {
+export interface StateMachineCallOptions extends CallOptions {
   /**
    * The name of the state machine that the bytes are for. A cluster that runs another one refuses them, with the reason
    * `otherMachine`. By default any machine takes them.
@@ -82,14 +82,14 @@ export interface MachineCallOptions extends CallOptions {
   readonly machine?: string | undefined;
 }
 
-export const CLIENT_OPTIONS: OptionSchema<DraftyClientOptions> = {
+export const CLIENT_OPTIONS: OptionSchema<ClientOptions> = {
   servers: "any",
   cluster: "any",
   token: "any",
   timeoutMs: "any",
   attemptTimeoutMs: "any",
   clientId: "any",
-  isOneShot: "boolean",
+  oneShot: "boolean",
   tls: "any",
   insecure: "boolean",
   readFrom: "any",
@@ -107,11 +107,11 @@ export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOp
 /** The checked options, with the defaults filled in. */
 export type CheckedOptions = ReturnType<typeof checkedOptions>;
 
-export function checkedOptions(options: DraftyClientOptions) {
+export function checkedOptions(options: ClientOptions) {
   if (typeof options !== "object" || options === null) {
     throw new RequestError(`options is ${kindOf(options)}; give at least { servers: [{ host, port }] }`);
   }
-  validateOptions("DraftyClient()", options, CLIENT_OPTIONS);
+  validateOptions("RpcClient()", options, CLIENT_OPTIONS);
   validateOptions("cluster", options.cluster, { id: "any", uid: "any" });
   const { servers, clientId, readFrom = "leader" } = options;
   if (!Array.isArray(servers)) {
@@ -149,7 +149,7 @@ export function checkedOptions(options: DraftyClientOptions) {
       "attemptTimeoutMs",
       options.attemptTimeoutMs ?? DEFAULT_ATTEMPT_TIMEOUT_MS,
     ),
-    isOneShot: options.isOneShot ?? false,
+    oneShot: options.oneShot ?? false,
     cluster,
     token,
     readFrom,

@@ -29,15 +29,15 @@ export interface StalePairs extends ReadAge {
 }
 
 /** The answers of a state machine to one question. */
-export interface Answers extends ReadAge {
+export interface QueryResult extends ReadAge {
   /** In the order in which the machine gave them. */
-  readonly answers: readonly Uint8Array[];
+  readonly results: readonly Uint8Array[];
 }
 
 /** News of a state machine. */
-export interface Happened {
+export interface EventBatch {
   /** In the order in which it happened. */
-  readonly news: readonly Uint8Array[];
+  readonly events: readonly Uint8Array[];
   /** The news up to the entry with this index is complete; 0 while more is to come. */
-  readonly toldUpTo: number;
+  readonly progressIndex: number;
 }

@@ -17,9 +17,9 @@ export type OptionSchema<Options = Record<string, unknown>> = {
 /** Names from other key-value clients that are too different from ours to be matched by spelling. */
 const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]])[] = [
   [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
-  [/^(start|gte)/, ["from", "after"]],
-  [/^(end|to|lt)$/, ["before"]],
-  [/^(since|from|version|revision)/, ["after"]],
+  [/^(start|from|gte)/, ["start", "after"]],
+  [/^(before|to|lt)$/, ["end"]],
+  [/^(since|version|revision)/, ["after"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
 ];

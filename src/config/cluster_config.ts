@@ -36,7 +36,7 @@ export interface TlsConfig {
   /**
    * Whether nodes still serve, and still use, connections without TLS. A running cluster changes over to TLS this way.
    */
-  readonly isOptional: boolean;
+  readonly optional: boolean;
 }
 
 /** The configuration of a cluster: its first members, and the settings of its nodes. */

@@ -159,7 +159,7 @@ function tlsOf(table: Table): TlsConfig {
     ...(table.has("cert")
       ? { cert: table.text("cert", MAX_PATH_BYTES), key: table.text("key", MAX_PATH_BYTES) }
       : {}),
-    isOptional: table.has("optional") && table.flag("optional"),
+    optional: table.has("optional") && table.flag("optional"),
   };
 }
 

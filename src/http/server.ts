@@ -77,7 +77,7 @@ export async function openDoor(
 ): Promise<Door> {
   const { host, httpPort, config: { clusterId, isInsecure, limits, tls } } = plan;
   // While a cluster changes over to TLS, its HTTP clients go on without TLS.
-  const certificate = tls?.isOptional === true ? undefined : node.certificate;
+  const certificate = tls?.optional === true ? undefined : node.certificate;
   const own = { node: plan.node, address: { host, port: plan.clientPort } };
   const platform = platformBeside(node, plan);
   const callers = new Callers(node.access, isInsecure);
@@ -176,10 +176,10 @@ function platformOf(
   { config: { tls, clusterId } }: DoorPlan,
 ): ClientPlatform {
   if (tls === undefined || certificate === undefined) return runtimePlatform();
-  const { isOptional } = tls;
+  const { optional } = tls;
   // What the node trusts at present, and not what the file holds: that may be of no use.
   return tlsPlatform({
-    isOptional,
+    optional,
     get ca() {
       return certificate.ca;
     },

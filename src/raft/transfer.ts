@@ -47,19 +47,24 @@ function obstacleTo(
   state: ServerState,
   role: Leader,
   target: NodeId,
-): Obstacle & { readonly reason: "badRequest" | "notNow" } | undefined {
-  const notNow = (code: RefusalCode, detail: string) => ({ reason: "notNow", code, detail } as const);
-  if (target === 0) return notNow("noSuccessor", "no other voter has been heard from");
+): Obstacle & { readonly reason: "badRequest" | "failedPrecondition" } | undefined {
+  const failedPrecondition = (
+    code: RefusalCode,
+    detail: string,
+  ) => ({ reason: "failedPrecondition", code, detail } as const);
+  if (target === 0) return failedPrecondition("noSuccessor", "no other voter has been heard from");
   const member = memberOf(state.configuration, target);
   if (member === undefined) {
     return { reason: "badRequest", ...notMember(target, state.configuration.members) };
   }
-  if (member.role !== "voter") return notNow("learner", `node ${target} is a learner, which cannot lead`);
+  if (member.role !== "voter") {
+    return failedPrecondition("learner", `node ${target} is a learner, which cannot lead`);
+  }
   if (!isHeard(state, role, target)) {
-    return notNow("silentNode", `node ${target} has not been heard from lately`);
+    return failedPrecondition("silentNode", `node ${target} has not been heard from lately`);
   }
   if (role.transfer === undefined || role.transfer.to === target) return undefined;
-  return notNow("otherTransfer", `it is being handed over to node ${role.transfer.to} already`);
+  return failedPrecondition("otherTransfer", `it is being handed over to node ${role.transfer.to} already`);
 }
 
 function beginTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTransfer {
@@ -97,7 +102,13 @@ export function maybeEndTransfer(state: ServerState, leader: Leader): void {
     : `node ${transfer.to} did not catch up in time`;
   state.outbox.tell({ kind: "transferFailed", to: transfer.to, reason });
   for (const token of transfer.tokens) {
-    state.outbox.refuse({ token, reason: "notNow", code: "notInTime", detail: reason, mayYetHappen });
+    state.outbox.refuse({
+      token,
+      reason: "failedPrecondition",
+      code: "notInTime",
+      detail: reason,
+      mayYetHappen,
+    });
   }
 }
 
@@ -105,7 +116,13 @@ export function maybeEndTransfer(state: ServerState, leader: Leader): void {
 export function failTransfers(state: ServerState): void {
   for (const token of state.transferTokens) {
     const detail = "it leads no more, and has not heard of another leader since";
-    state.outbox.refuse({ token, reason: "notNow", code: "notInTime", detail, mayYetHappen: true });
+    state.outbox.refuse({
+      token,
+      reason: "failedPrecondition",
+      code: "notInTime",
+      detail,
+      mayYetHappen: true,
+    });
   }
   state.transferTokens = [];
 }

@@ -293,7 +293,7 @@ export interface Refused {
     /** It has to wait for something that is under way, and may be asked for again in a moment. */
     | "busy"
     /** It cannot be done as things stand; somebody has to change that first, or look whether it has changed. */
-    | "notNow";
+    | "failedPrecondition";
   /** For the last three, what exactly is in the way; and the same as a sentence. */
   readonly code?: RefusalCode;
   readonly detail?: string;

@@ -14,7 +14,7 @@ export type Protection = Pick<ClusterConfig, "isInsecure" | "tls" | "tokensFile"
 function missingIn({ tls, tokensFile }: Protection): string | undefined {
   const missing = [
     // Whoever may do without TLS will.
-    ...(tls === undefined || tls.isOptional ? ["without TLS"] : []),
+    ...(tls === undefined || tls.optional ? ["without TLS"] : []),
     ...(tokensFile === undefined ? ["without tokens"] : []),
   ];
   return missing.length === 0 ? undefined : missing.join(" and ");

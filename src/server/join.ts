@@ -5,7 +5,13 @@
  * @module
  */
 import type { Configuration } from "../../packraft/mod.ts";
-import { ClientError, nameOf, NotNowError, OtherClusterError, UnauthenticatedError } from "../client/mod.ts";
+import {
+  ClientError,
+  ClusterMismatchError,
+  FailedPreconditionError,
+  nameOf,
+  UnauthenticatedError,
+} from "../client/mod.ts";
 import { ConfigError } from "../config/mod.ts";
 import {
   hasPast,
@@ -22,9 +28,9 @@ const PAUSE_MS = 500;
 /** How often a waiting node repeats its message. */
 const REMINDER_MS = 30_000;
 /** To ask again does not help with these: a person has to fix something, or wants no more waiting. */
-const LASTING_ERRORS: readonly ClientError["code"][] = ["otherCluster", "unauthenticated", "clientClosed"];
+const LASTING_ERRORS: readonly ClientError["code"][] = ["clusterMismatch", "unauthenticated", "clientClosed"];
 
-/** What a node needs of a `DraftyClient` to join a cluster. */
+/** What a node needs of an `RpcClient` to join a cluster. */
 export interface JoiningClient {
   /** The name of the cluster, and its uid; that is empty until the node knows it. */
   status(
@@ -89,7 +95,7 @@ export async function membersToJoin(
 async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions): Promise<void> {
   const { clusterId, clusterUid } = await client.status(ATTEMPT);
   const refuse = (theirs: string, own: string) => {
-    throw new OtherClusterError(
+    throw new ClusterMismatchError(
       `the node to join belongs to the cluster ${theirs}, and this one to ${own} (${config.source}); ` +
         "join a node of that cluster, or give the configuration of the other",
     );
@@ -98,7 +104,9 @@ async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions)
   // Many clusters keep the default name.
   const { idPin = clusterUid } = config;
   if (clusterUid === idPin) return;
-  if (clusterUid === "") throw new NotNowError("the node to join does not know the uid of its cluster yet");
+  if (clusterUid === "") {
+    throw new FailedPreconditionError("the node to join does not know the uid of its cluster yet");
+  }
   refuse(`with the uid ${clusterUid}`, `id_pin ${idPin}`);
 }
 

@@ -35,7 +35,7 @@ export interface ServingOptions extends NodeOptions {
   /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
   readonly adviseOnCluster?: ClusterAdviser;
   /**
-   * A `DraftyClient` of the running cluster that this node joins. The start waits until the node is registered there;
+   * An `RpcClient` of the running cluster that this node joins. The start waits until the node is registered there;
    * close the client to give up. Give it at every start: a node with data does not wait for a silent cluster.
    */
   readonly join?: JoiningClient | undefined;

@@ -42,7 +42,7 @@ export function nodeOptions(
       ...DEFAULTS,
       clusterId: CLUSTER,
       // Optional, because simulated clients have no TLS. Nodes always use it then.
-      tls: hasTls ? { ca: "", isOptional: true } : undefined,
+      tls: hasTls ? { ca: "", optional: true } : undefined,
       heartbeatMs,
       electionTimeoutMs,
       lingerMs,

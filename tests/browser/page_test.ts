@@ -1,14 +1,14 @@
 /** Somebody looks at a real cluster, reads keys, and lets another node lead. */
 import { assertEquals } from "@std/assert";
 import type { Page } from "playwright-core";
-import { connect, type DraftyStore } from "../../src/client/mod.ts";
+import { type Client, connect } from "../../src/client/mod.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { writeTokens } from "../http/token_files.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 
 /** The page's watch begins a moment after its box was ticked. So one put may be missed. */
-async function putUntilShown(page: Page, store: DraftyStore, key: string, value: string): Promise<void> {
+async function putUntilShown(page: Page, store: Client, key: string, value: string): Promise<void> {
   const changed = page.getByRole("listitem").filter({ hasText: `${key} ${value}` });
   await eventually("the page to show a change", PATIENCE_MS, async () => {
     await store.put(key, value);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyClient, type DraftyClientOptions, type ServerAddress } from "../../src/client/mod.ts";
+import { type ClientOptions, RpcClient, type ServerAddress } from "../../src/client/mod.ts";
 import type { ClientResponseOf } from "../../packraft/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../src/config/mod.ts";
 import { Link } from "./link.ts";
@@ -154,8 +154,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** A client of the cluster; the caller closes it. */
-  client(options: Partial<DraftyClientOptions> = {}): DraftyClient {
-    return new DraftyClient({ servers: this.servers, timeoutMs: 15_000, ...options });
+  client(options: Partial<ClientOptions> = {}): RpcClient {
+    return new RpcClient({ servers: this.servers, timeoutMs: 15_000, ...options });
   }
 
   /** Starts all nodes that do not run. */
@@ -176,10 +176,10 @@ export class TestCluster implements AsyncDisposable {
   /** What a node says of itself; undefined if it does not answer. */
   async status(id: number): Promise<NodeStatus | undefined> {
     const { host, clientPort } = this.node(id).address;
-    using client = new DraftyClient({
+    using client = new RpcClient({
       servers: [{ host, port: clientPort }],
       timeoutMs: STATUS_LIMIT_MS,
-      isOneShot: true,
+      oneShot: true,
     });
     try {
       return await client.status();

@@ -18,7 +18,7 @@ for (;;) {
   for (let use = 0; use < USES; use++) {
     const query = new URLSearchParams({
       client: `${Deno.pid}`,
-      token: lock.token,
+      token: lock.fencingToken,
       known,
       isHeld: `${lock.isHeld}`,
     });

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Random } from "../../src/platform/virtual/random.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import type { TestCluster } from "./cluster.ts";
 import type { LinkState } from "./link.ts";
 import { SystemCallTrace } from "./strace.ts";
@@ -149,7 +149,7 @@ export const CONSOLE_FAULTS: readonly Fault[] = [
       for (let left = 1 + random.below(10); left > 0; left--) {
         const { address } = random.pick(cluster.nodes);
         const servers = [{ host: address.host, port: address.clientPort }];
-        using client = new DraftyClient({ servers, timeoutMs: 100 });
+        using client = new RpcClient({ servers, timeoutMs: 100 });
         // A node that is down has no console.
         await client.console(`new-state ${random.pick(ROLES)}`).then(() => cluster.wishes++, () => {});
         await wait(random.between(0, 100));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClientError, type DraftyClient } from "../../src/client/mod.ts";
+import { ClientError, type RpcClient } from "../../src/client/mod.ts";
 
 const PROBE_INTERVAL_MS = 20;
 /** Far above what a slow machine needs for anything that tests wait for. */
@@ -47,7 +47,7 @@ export async function eventually<T>(
  * Lets `to` lead, or for 0 any other node. A leader gives a transfer one election timeout, and on a busy machine that
  * may not be enough. So this asks until it is done.
  */
-export async function handOver(client: DraftyClient, to = 0): Promise<{ leader: number }> {
+export async function handOver(client: RpcClient, to = 0): Promise<{ leader: number }> {
   return await eventually(`${to === 0 ? "another node" : `node ${to}`} to lead`, PATIENCE_MS, async () => {
     try {
       return await client.transfer(to);

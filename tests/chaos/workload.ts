@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClientError, DraftyClient, OutcomeUnknownError, type ServerAddress } from "../../src/client/mod.ts";
+import { ClientError, OutcomeUnknownError, RpcClient, type ServerAddress } from "../../src/client/mod.ts";
 import type { AnsweredWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
 import type { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
@@ -59,7 +59,7 @@ export class Workload {
   async #run(number: number): Promise<void> {
     const { servers, seed, pauseUpToMs } = this.#options;
     const random = new Random(seed, `client ${number}`);
-    using client = new DraftyClient({ servers: random.shuffled(servers), timeoutMs: TIMEOUT_MS });
+    using client = new RpcClient({ servers: random.shuffled(servers), timeoutMs: TIMEOUT_MS });
     const session = new ClientSession(client, number, this.#options, random);
     while (!this.#stop.signal.aborted) {
       this.counts[await session.callOnce()]++;
@@ -72,13 +72,13 @@ const decoder = new TextDecoder();
 
 /** One client and its place in the history. */
 class ClientSession {
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #number: number;
   readonly #options: WorkloadOptions;
   readonly #random: Random;
   #writes = 0;
 
-  constructor(client: DraftyClient, number: number, options: WorkloadOptions, random: Random) {
+  constructor(client: RpcClient, number: number, options: WorkloadOptions, random: Random) {
     this.#client = client;
     this.#number = number;
     this.#options = options;

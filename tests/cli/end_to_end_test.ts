@@ -3,7 +3,7 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { failureText, permitted } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
@@ -118,7 +118,7 @@ clusterTest(
   async (cluster) => {
     startAll(cluster);
     const acknowledged = new Map<string, string>();
-    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: PATIENCE_MS });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: PATIENCE_MS });
     await client.put("first", "1");
     acknowledged.set("first", "1");
     let isOver = false;

@@ -3,7 +3,7 @@ import { DraftyError } from "../../packraft/mod.ts";
 import { CommandError, endOfError, ENDS, EXIT_CODES, sentenceOf, UsageError } from "../../src/cli/errors.ts";
 import { adviceOf } from "../../src/cli/hints.ts";
 import { IoError } from "../../src/cli/terminal/io.ts";
-import { NoLeaderError, OutcomeUnknownError, RefusedError, RequestError } from "../../src/client/mod.ts";
+import { NoLeaderError, OutcomeUnknownError, RejectedError, RequestError } from "../../src/client/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { RemovedError, UnknownNodeError } from "../../src/node/mod.ts";
 import { DivergedError } from "../../src/replica/mod.ts";
@@ -45,7 +45,7 @@ Deno.test("an error of a lower layer says what is wrong, and the command line ad
     [new DivergedError({ kind: "contradicted", leader: 2, index: 9 }), 5],
     [new RemovedError(4, 17, "data/4"), 7],
     [new RequestError("node 2 is a member already", "alreadyMember"), 2],
-    [new RefusedError("that is no 64-bit number", "notU64"), 1],
+    [new RejectedError("that is no 64-bit number", "notU64"), 1],
   ];
   const hints = cases.map(([error, exitCode]) => {
     const end = endOfError(error);

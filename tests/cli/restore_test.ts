@@ -8,7 +8,7 @@ import {
   versionstampOf,
 } from "../../packraft/mod.ts";
 import { callsOf, storeOf } from "../../src/cli/commands/client/store_access.ts";
-import { DraftyClient, encodeTupleKey, encodeV8 } from "../../src/client/mod.ts";
+import { encodeTupleKey, encodeV8, RpcClient } from "../../src/client/mod.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { mutation, range } from "../kv/store_commands.ts";
 import { testOnLoopback } from "../node/loopback.ts";
@@ -29,7 +29,7 @@ async function startCluster() {
   const cluster = stack.use(new HttpCluster(1, settings));
   await cluster.start(1);
   const token = Deno.readTextFileSync(`${folder}/admin`);
-  const client = stack.use(new DraftyClient({ servers: cluster.servers, token, timeoutMs: 60_000 }));
+  const client = stack.use(new RpcClient({ servers: cluster.servers, token, timeoutMs: 60_000 }));
   const server = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
   const cli = (args: string[], input = "", role = "admin") => {
     const stream = () => ReadableStream.from([new TextEncoder().encode(input)]);
@@ -75,7 +75,7 @@ testOnLoopback(
     await cluster.stop(1);
     await cluster.start(1, { isNewCluster: false });
     await using lock = await store.lock("lock");
-    assertGreater(lock.token, stamped.version);
+    assertGreater(lock.fencingToken, stamped.version);
   },
 );
 

@@ -3,7 +3,7 @@ import { assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert"
 import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { storeOf } from "../../src/cli/commands/client/store_access.ts";
-import { DraftyClient, encodeV8 } from "../../src/client/mod.ts";
+import { encodeV8, RpcClient } from "../../src/client/mod.ts";
 import { logLine } from "../../src/platform/deno/log_formats.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { testOnLoopback } from "../node/loopback.ts";
@@ -43,7 +43,7 @@ testOnLoopback(
     const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
     await using cluster = new HttpCluster(1, "console = true");
     await cluster.start(1, { dataDirectory: `${folder}/data` });
-    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 60_000 });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: 60_000 });
     const store = storeOf({ client });
     const { version } = await store.put("plain", HOSTILE);
     await store.put(HOSTILE, HOSTILE);

@@ -10,19 +10,19 @@ import { type ClientRequest, type ClientResponse, encodePacket } from "../../pac
 import {
   type CallOptions,
   ClientClosedError,
+  type ClientOptions,
+  ClusterMismatchError,
   denoPlatform,
-  DraftyClient,
-  type DraftyClientOptions,
   nameOf,
-  NoAnswerError,
   nodePlatform,
   NoLeaderError,
-  OtherClusterError,
   OutcomeUnknownError,
   PermissionError,
   RequestError,
+  RpcClient,
   type ServerAddress,
   SessionLostError,
+  TimeoutError,
   UnreachableError,
 } from "../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "./fake_server.ts";
@@ -51,8 +51,8 @@ function netTest(sentence: string, run: (serve: (handler: Handler) => FakeServer
   });
 }
 
-function clientOf(servers: readonly FakeServer[], options: Partial<DraftyClientOptions> = {}): DraftyClient {
-  return new DraftyClient({ servers: servers.map(({ address }) => address), timeoutMs: 2_000, ...options });
+function clientOf(servers: readonly FakeServer[], options: Partial<ClientOptions> = {}): RpcClient {
+  return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 2_000, ...options });
 }
 
 netTest("200,000 puts at once are all done, each with its own answer", async (serve) => {
@@ -288,7 +288,7 @@ netTest(
 
 netTest("put() asks the next node when a connection is refused", async (serve) => {
   const server = serve(() => PUT_DONE);
-  const client = new DraftyClient({ servers: [refusingAddress(), refusingAddress(), server.address] });
+  const client = new RpcClient({ servers: [refusingAddress(), refusingAddress(), server.address] });
   assertEquals(await client.put("k", "v"), { index: 5 });
   client.close();
 });
@@ -366,13 +366,13 @@ netTest("put() times out with the outcome unknown when a node may have taken it"
 netTest("get() times out as unanswered, for a read leaves nothing unknown", async (serve) => {
   const server = serve(() => "silence");
   using client = clientOf([server], { timeoutMs: 200, attemptTimeoutMs: 100 });
-  const error = await assertRejects(() => client.get("k"), NoAnswerError, "no answer after 0.2 s");
+  const error = await assertRejects(() => client.get("k"), TimeoutError, "no answer after 0.2 s");
   assertStringIncludes(error.message, "nothing was changed");
 });
 
 netTest("put() says that no node can be reached, each by its address", async () => {
   const servers = [refusingAddress(), refusingAddress()];
-  const client = new DraftyClient({ servers, timeoutMs: 200 });
+  const client = new RpcClient({ servers, timeoutMs: 200 });
   const error = await assertRejects(
     () => client.put("k", "v"),
     UnreachableError,
@@ -384,7 +384,7 @@ netTest("put() says that no node can be reached, each by its address", async () 
 
 netTest("put() says that there is no leader when nodes answer so", async (serve) => {
   const server = serve(() => errorResponse("noLeader"));
-  const client = new DraftyClient({ servers: [server.address, refusingAddress()], timeoutMs: 200 });
+  const client = new RpcClient({ servers: [server.address, refusingAddress()], timeoutMs: 200 });
   const error = await assertRejects(() => client.put("k", "v"), NoLeaderError);
   assertStringIncludes(error.message, `${nameOf(server.address)} knows no leader`);
   assertStringIncludes(error.message, "connection refused");
@@ -524,7 +524,7 @@ netTest("a signal that says nothing changes nothing, and is not listened to any 
 netTest("timeoutMs of a call holds for this one alone", async (serve) => {
   const server = serve((request) => request.type === "GetRequest" ? "silence" : PUT_DONE);
   using client = clientOf([server]);
-  await assertRejects(() => client.get("k", { timeoutMs: 100 }), NoAnswerError, "no answer after 0.1 s");
+  await assertRejects(() => client.get("k", { timeoutMs: 100 }), TimeoutError, "no answer after 0.1 s");
   await client.put("k", "v");
 });
 
@@ -557,7 +557,7 @@ netTest("on the sockets of Node it does the same, and says the same", async (ser
   const values = await Promise.all(Array.from({ length: 5 }, () => client.get("k")));
   assert(values.every((value) => value !== undefined && indexOfDifference(value, long) === -1));
   const refusing = refusingAddress();
-  using lost = new DraftyClient({ servers: [refusing], timeoutMs: 200, platform });
+  using lost = new RpcClient({ servers: [refusing], timeoutMs: 200, platform });
   const message = `cannot reach the cluster after 0.2 s (${nameOf(refusing)}: connection refused)`;
   await assertRejects(() => lost.get("k"), UnreachableError, message);
 });
@@ -571,7 +571,7 @@ Deno.test("a missing permission ends a call at once, and says which it is", asyn
     ...denoPlatform(),
     connect: () => Promise.reject(new PermissionError("this program may not connect to a:1")),
   };
-  using client = new DraftyClient({ servers: [{ host: "a", port: 1 }, { host: "b", port: 1 }], platform });
+  using client = new RpcClient({ servers: [{ host: "a", port: 1 }, { host: "b", port: 1 }], platform });
   await assertRejects(() => client.put("k", "v"), PermissionError, "may not connect to a:1");
   await assertRejects(() => client.get("k"), PermissionError, "may not connect to a:1");
 });
@@ -590,9 +590,9 @@ netTest("ping() takes the answer of any node and does not take it for the leader
   assertEquals([follower.requests.length, leader.requests.length], [3, 1]);
 });
 
-netTest("isOneShot opens a connection for each request and closes it", async (serve) => {
+netTest("oneShot opens a connection for each request and closes it", async (serve) => {
   const server = serve(() => PUT_DONE);
-  using client = clientOf([server], { isOneShot: true });
+  using client = clientOf([server], { oneShot: true });
   await client.put("a", "1");
   await client.put("b", "2");
   assertEquals(server.connectionCount, 2);
@@ -612,7 +612,7 @@ netTest("close() fails what is under way, and what comes later", async (serve) =
 });
 
 Deno.test("put() refuses keys and values that the protocol does not carry, naming the limit", async () => {
-  const client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: 1 }] });
+  const client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 1 }] });
   await assertRejects(() => client.put("", "v"), RequestError, "key has 0 B; give 1 to 2070");
   await assertRejects(() => client.get("k".repeat(2071)), RequestError, "key has 2071 B; give 1 to 2070");
   await assertRejects(
@@ -637,12 +637,12 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
     },
   };
   const server = { host: "a", port: 1 };
-  using client = new DraftyClient({ servers: [server], platform });
+  using client = new RpcClient({ servers: [server], platform });
   const address = { host: "b", peerPort: 1, clientPort: 2 };
   // As a program in JavaScript may call it.
   const wrong = <T>(value: unknown) => value as T;
   const clientWith = (options: Record<string, unknown>) => () =>
-    Promise.resolve().then(() => new DraftyClient(wrong({ servers: [server], ...options })));
+    Promise.resolve().then(() => new RpcClient(wrong({ servers: [server], ...options })));
   const cases: readonly [() => Promise<unknown>, string][] = [
     [() => client.put(wrong(5), "v"), "key is a number; give text or a Uint8Array"],
     [() => client.put("k", wrong(undefined)), "value is undefined; give text or a Uint8Array"],
@@ -669,7 +669,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
     ],
     [clientWith({ servers: ["a:1"] }), "servers[0] is a string; give { host, port }"],
     [
-      () => Promise.resolve().then(() => Reflect.construct(DraftyClient, [])),
+      () => Promise.resolve().then(() => Reflect.construct(RpcClient, [])),
       "options is undefined; give at least",
     ],
     [clientWith({ servers: [server, null] }), "servers[1] is null; give { host, port }"],
@@ -685,7 +685,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
 
 netTest("a port that closes without a word may be the one that nodes have for each other", async (serve) => {
   using client = clientOf([serve(() => "close")], { timeoutMs: 200 });
-  await assertRejects(() => client.get("k"), NoAnswerError, "is that the port for clients?");
+  await assertRejects(() => client.get("k"), TimeoutError, "is that the port for clients?");
 });
 
 /** Serves any get. */
@@ -695,7 +695,7 @@ netTest("a client says which cluster it means, and holds on to the first that an
   const uid = "0123456789abcdef".repeat(2);
   const server = serve(() => EMPTY);
   server.greet = () => ({ type: "HelloResponse", node: 1, clusterId: "shop", clusterUid: uid });
-  using client = clientOf([server], { cluster: { id: "shop" }, isOneShot: true });
+  using client = clientOf([server], { cluster: { id: "shop" }, oneShot: true });
   await client.get("a");
   await client.get("a");
   assertEquals(server.greetings.map(({ clusterId, clusterUid }) => [clusterId, clusterUid]), [
@@ -735,10 +735,10 @@ netTest(
 );
 
 netTest("where another cluster answers, nothing is done, and the error says so", async (serve) => {
-  const refused = errorResponse("otherCluster");
+  const refused = errorResponse("clusterMismatch");
   const server = serve(() => refused);
   server.greet = () => refused;
   using client = clientOf([server], { cluster: { id: "shop" } });
-  const error = await assertRejects(() => client.put("a", "b"), OtherClusterError);
-  assertEquals([error.code, server.requests.length], ["otherCluster", 1]);
+  const error = await assertRejects(() => client.put("a", "b"), ClusterMismatchError);
+  assertEquals([error.code, server.requests.length], ["clusterMismatch", 1]);
 });

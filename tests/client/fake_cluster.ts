@@ -38,12 +38,12 @@ export class FakeCluster implements EventPlatform {
   override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | "close" | undefined;
   #lossCount = 0;
 
-  constructor({ isOneShot = false } = {}) {
+  constructor({ oneShot = false } = {}) {
     this.caller = new Caller({
       servers: [1, 2, 3].map((port) => ({ host: "a", port })),
       timeoutMs: 5_000,
       attemptTimeoutMs: 1_000,
-      isOneShot,
+      oneShot,
       cluster: { id: "", uid: "" },
       onRedirect: undefined,
       platform: this,

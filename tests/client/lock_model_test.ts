@@ -43,7 +43,7 @@ function createSafetyCheck(contenders: readonly Contender[]): () => void {
     const [holder, second] = contenders.flatMap(({ lock }) => lock?.isHeld ? [lock] : []);
     assert(second === undefined, "the lock has two holders");
     if (holder === undefined || holder === previous) return;
-    assert(holder.token > (previous?.token ?? ""), "the fencing token did not increase");
+    assert(holder.fencingToken > (previous?.fencingToken ?? ""), "the fencing token did not increase");
     previous = holder;
   };
 }

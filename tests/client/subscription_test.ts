@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
-import { ClientClosedError, DraftyClient, NoAnswerError, TooSlowError } from "../../src/client/mod.ts";
+import { ClientClosedError, RpcClient, SlowConsumerError, TimeoutError } from "../../src/client/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
 
@@ -13,7 +13,7 @@ const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "gra
 function newsTest(
   sentence: string,
   news: readonly ClientResponse[],
-  run: (client: DraftyClient, server: FakeServer, time: SocketTime) => Promise<void>,
+  run: (client: RpcClient, server: FakeServer, time: SocketTime) => Promise<void>,
 ): void {
   Deno.test({
     name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
@@ -26,7 +26,7 @@ function newsTest(
           : { type: "UnsubscribeResponse" };
       });
       const time = new SocketTime();
-      const client = new DraftyClient({ servers: [server.address], platform: time });
+      const client = new RpcClient({ servers: [server.address], platform: time });
       try {
         await run(client, server, time);
       } finally {
@@ -43,7 +43,9 @@ const told = (toldUpTo: number, isOver = false): ClientResponse => {
 
 newsTest("news are walked to their end", [told(1), told(2), told(3, true)], async (client) => {
   const seen: number[] = [];
-  for await (const { toldUpTo, news } of client.subscribe("all")) seen.push(toldUpTo, ...news[0] ?? []);
+  for await (const { progressIndex: toldUpTo, events: news } of client.subscribe("all")) {
+    seen.push(toldUpTo, ...news[0] ?? []);
+  }
   assertEquals(seen, [1, 1, 2, 2, 3, 3]);
 });
 
@@ -57,7 +59,7 @@ newsTest(
   }],
   async (client) => {
     let upTo = 0;
-    for await (const { toldUpTo } of client.subscribe("all")) {
+    for await (const { progressIndex: toldUpTo } of client.subscribe("all")) {
       await client.ping(); // its answer comes after all of them
       upTo = Math.max(upTo, toldUpTo);
     }
@@ -73,7 +75,7 @@ newsTest(
   ],
   async (client) => {
     const seen: number[] = [];
-    for await (const { news } of client.subscribe("all")) {
+    for await (const { events: news } of client.subscribe("all")) {
       await client.ping(); // its answer comes after all of them
       seen.push(...news.flatMap((piece) => [...piece]));
     }
@@ -86,7 +88,7 @@ newsTest(
   [told(1), ...Array(3_000).fill(NOTHING), told(2, true)],
   async (client) => {
     const seen: number[] = [];
-    for await (const { news } of client.subscribe("all")) {
+    for await (const { events: news } of client.subscribe("all")) {
       await client.ping(); // its answer comes after all of them
       seen.push(...news[0] ?? []);
     }
@@ -116,7 +118,7 @@ newsTest(
     const pings = () => server.requests.filter(({ type }) => type === "PingRequest").length;
     for (let count = 1; count <= 3; count++) while (pings() < count) await time.pass(500);
     server.handler = () => "silence";
-    const lost = assertRejects(() => next, NoAnswerError, "broke off");
+    const lost = assertRejects(() => next, TimeoutError, "broke off");
     for (let seconds = 0; seconds < 4; seconds++) await time.pass(1_000);
     assertStringIncludes((await lost).message, "subscribe again");
   },
@@ -135,15 +137,15 @@ newsTest(
   Array.from({ length: 3_000 }, (_, i) => told(i + 1)),
   async (client, server) => {
     const walk = client.subscribe("all");
-    let last = (await walk.next()).value?.toldUpTo ?? 0;
+    let last = (await walk.next()).value?.progressIndex ?? 0;
     while (!server.requests.some(({ type }) => type === "UnsubscribeRequest")) {
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     await assertRejects(
       async () => {
-        for await (const { toldUpTo } of walk) assertEquals(toldUpTo, ++last);
+        for await (const { progressIndex: toldUpTo } of walk) assertEquals(toldUpTo, ++last);
       },
-      TooSlowError,
+      SlowConsumerError,
       "256 responses wait for its loop",
     );
     assertEquals(last >= 256 && last < 3_000, true);

@@ -5,8 +5,8 @@ import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import {
   ClientError,
-  DraftyClient,
   RequestError,
+  RpcClient,
   type ServerAddress,
   tlsPlatform,
 } from "../../src/client/mod.ts";
@@ -29,8 +29,8 @@ class Servers implements AsyncDisposable {
   }
 }
 
-function clientOf(token: string, ...servers: FakeServer[]): DraftyClient {
-  return new DraftyClient({ servers: servers.map(({ address }) => address), timeoutMs: 5_000, token });
+function clientOf(token: string, ...servers: FakeServer[]): RpcClient {
+  return new RpcClient({ servers: servers.map(({ address }) => address), timeoutMs: 5_000, token });
 }
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
@@ -91,7 +91,7 @@ Deno.test({
 Deno.test("what is no token is refused, and not shown", () => {
   for (const token of ["", "with spaces", "ü", "x".repeat(513)]) {
     const { message } = assertThrows(
-      () => new DraftyClient({ servers: [{ host: "h", port: 1 }], token }),
+      () => new RpcClient({ servers: [{ host: "h", port: 1 }], token }),
       RequestError,
     );
     const wanted = "give 1 to 512 of plain ASCII, without spaces";
@@ -122,13 +122,13 @@ Deno.test({
 
 Deno.test("a token for a non-loopback host requires mandatory TLS or insecure", () => {
   const create = (host: string, options = {}) =>
-    new DraftyClient({ servers: [{ host, port: 1 }], token: "secret", ...options }).close();
+    new RpcClient({ servers: [{ host, port: 1 }], token: "secret", ...options }).close();
   const tls = { ca: "-----BEGIN CERTIFICATE-----" };
   for (const host of ["localhost", "127.0.0.1", "127.255.3.40", "::1", "::ffff:127.0.0.1"]) create(host);
   for (
     const host of ["192.0.2.1", "db1", "127.0.0.1.example", "127.0.0.256", "my-localhost", "2001:db8::1"]
   ) {
-    for (const options of [{}, { insecure: false }, { tls: { ...tls, isOptional: true } }]) {
+    for (const options of [{}, { insecure: false }, { tls: { ...tls, optional: true } }]) {
       assertEquals(assertThrows(() => create(host, options), RequestError).reason, "cleartextToken");
     }
     for (

@@ -2,24 +2,16 @@
  * Every client call rejects invalid options before it sends anything.
  */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import {
-  connect,
-  DraftyClient,
-  DraftyStore,
-  Kv,
-  openKv,
-  RequestError,
-  StoreCalls,
-} from "../../src/client/mod.ts";
+import { Client, connect, Kv, openKv, RequestError, RpcClient, StoreCalls } from "../../src/client/mod.ts";
 import { suggestOption } from "../../src/client/validation.ts";
 import { FakeTime } from "./fake_time.ts";
 
 const servers = [{ host: "localhost", port: 1 }];
 // The client is closed, so a call that passes validation fails with a different error.
-const client = new DraftyClient({ servers });
+const client = new RpcClient({ servers });
 client.close();
 const calls = new StoreCalls(client, new FakeTime());
-const store = new DraftyStore(calls);
+const store = new Client(calls);
 const address = { host: "h", peerPort: 1, clientPort: 2 };
 
 /** The arguments that precede each method's options; null if it has none. */
@@ -35,7 +27,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     submit: ["c"],
     query: ["q"],
     queryOnce: ["q"],
-    answers: ["q"],
+    queryStream: ["q"],
     subscribe: ["q"],
     members: [],
     register: [1, address],
@@ -63,12 +55,12 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     atomic: [],
     list: [{}],
     count: [{}],
-    snapshot: [[]],
+    getRanges: [[]],
     watch: [{}],
     lease: [],
     lock: ["l"],
     elect: ["l", () => {}],
-    holder: ["l"],
+    lockHolder: ["l"],
     close: null,
   }],
   [store.atomic(), {
@@ -112,7 +104,7 @@ Deno.test("every method rejects unknown options and options that are not an obje
 
 Deno.test("connection options are validated, including nested ones", async () => {
   for (const options of [{ timeout: 1 }, { cluster: { name: "a" } }, { tls: { caFile: "a" } }] as object[]) {
-    await assertInvalid(() => new DraftyClient({ servers, ...options }), "unknownOption");
+    await assertInvalid(() => new RpcClient({ servers, ...options }), "unknownOption");
     await assertInvalid(() => connect("localhost:1", options), "unknownOption");
     await assertInvalid(() => openKv({ servers, ...options }), "unknownOption");
   }
@@ -169,5 +161,5 @@ Deno.test("Kv rejects mistaken options but ignores those of a wrapping library",
 });
 
 Deno.test("a token with a trailing newline is reported as such, not as having the wrong length", async () => {
-  await assertInvalid(() => new DraftyClient({ servers, token: "secret\n" }), "untrimmedToken");
+  await assertInvalid(() => new RpcClient({ servers, token: "secret\n" }), "untrimmedToken");
 });

@@ -3,13 +3,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
-import {
-  type ByteStream,
-  type ClientPlatform,
-  DraftyClient,
-  DraftyStore,
-  StoreCalls,
-} from "../../src/client/mod.ts";
+import { type ByteStream, Client, type ClientPlatform, RpcClient, StoreCalls } from "../../src/client/mod.ts";
 import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
 import { packetsIn } from "../../src/sim/workload/raw_client.ts";
 import { StoreCluster } from "./store_cluster.ts";
@@ -48,7 +42,7 @@ export class VirtualStore {
 
 /** A client process with its own clock and network link. */
 export class VirtualHost implements ClientPlatform {
-  readonly client: DraftyStore;
+  readonly client: Client;
   requestDelayMs = 1;
   responseDelayMs = 1;
   /** A partitioned host loses all messages. */
@@ -61,8 +55,8 @@ export class VirtualHost implements ClientPlatform {
   constructor(store: VirtualStore, clockRate = 1) {
     this.#store = store;
     this.#clockRate = clockRate;
-    const client = new DraftyClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
-    this.client = new DraftyStore(new StoreCalls(client, this));
+    const client = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
+    this.client = new Client(new StoreCalls(client, this));
   }
 
   now = () => this.#store.events.nowMs * this.#clockRate;

@@ -1,7 +1,7 @@
 /** How watches start, stop and reconnect. */
 import { Readable } from "node:stream";
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { BadAnswerError, connect, type DraftyStore, NoAnswerError, openKv } from "../../src/client/mod.ts";
+import { type Client, connect, openKv, ProtocolError, TimeoutError } from "../../src/client/mod.ts";
 import { Reconnector } from "../../src/client/store/reconnector.ts";
 import { WriteBarriers } from "../../src/client/session/write_barriers.ts";
 import { questionOf } from "../kv/store_commands.ts";
@@ -12,7 +12,7 @@ import { StoreCluster } from "./store_cluster.ts";
 
 function watchTest(
   name: string,
-  run: (client: DraftyStore, cluster: StoreCluster, time: SocketTime) => Promise<void>,
+  run: (client: Client, cluster: StoreCluster, time: SocketTime) => Promise<void>,
 ): void {
   testOnLoopback(name, async () => {
     await using cluster = new StoreCluster();
@@ -45,7 +45,7 @@ watchTest(
   async (client, cluster, time) => {
     cluster.intercept = ({ type }) => type === "QueryRequest" ? "silence" : undefined;
     const watch = client.watch();
-    const expired = assertRejects(() => client.put("a", "", { timeoutMs: 200 }), NoAnswerError);
+    const expired = assertRejects(() => client.put("a", "", { timeoutMs: 200 }), TimeoutError);
     const released = client.put("b", "");
     await time.pass(200);
     assertEquals((await expired).mayHaveTakenEffect, false);
@@ -158,6 +158,6 @@ watchTest("an error that retrying cannot cure ends the watch", async (client, cl
       ? { type: "SubscribeResponse", isOver: false, toldUpTo: 0, news: [Uint8Array.of(255)] }
       : undefined;
   const watch = client.watch({}, { onStatus: () => watch.close() });
-  await assertRejects(() => watch.ready, BadAnswerError);
-  await assertRejects(() => Array.fromAsync(watch), BadAnswerError);
+  await assertRejects(() => watch.ready, ProtocolError);
+  await assertRejects(() => Array.fromAsync(watch), ProtocolError);
 });

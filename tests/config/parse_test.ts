@@ -67,7 +67,7 @@ http_port = 80
     logsMessages: false,
     isPolite: false,
     readFrom: "leader",
-    tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", isOptional: true },
+    tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", optional: true },
     isInsecure: true,
     tokensFile: "/etc/tokens.toml",
     limits: {

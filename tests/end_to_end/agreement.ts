@@ -4,14 +4,14 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import type { DraftyClient } from "../../src/client/mod.ts";
+import type { RpcClient } from "../../src/client/mod.ts";
 import type { TestCluster } from "../chaos/cluster.ts";
 import { endCluster } from "../chaos/round.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 
 /** Puts, and notes what was acknowledged. */
 export async function putNoted(
-  client: DraftyClient,
+  client: RpcClient,
   acknowledged: Acknowledged[],
   key: string,
   value: string,

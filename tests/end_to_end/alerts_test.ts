@@ -7,7 +7,7 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually, handOver, PATIENCE_MS } from "../chaos/waiting.ts";
 import { HttpCluster } from "../http/http_node.ts";
@@ -33,7 +33,7 @@ async function promtoolProblem(): Promise<string | undefined> {
 /** A cluster of which Prometheus would know. */
 class WatchedCluster extends HttpCluster {
   readonly scrapes: Scrape[] = [];
-  readonly client = new DraftyClient({ servers: this.servers, timeoutMs: 20_000 });
+  readonly client = new RpcClient({ servers: this.servers, timeoutMs: 20_000 });
 
   static async begin(nodeCount: number): Promise<WatchedCluster> {
     const cluster = new WatchedCluster(nodeCount);

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { ClientError, NoAnswerError, NoLeaderError, OutcomeUnknownError } from "../../src/client/mod.ts";
+import { ClientError, NoLeaderError, OutcomeUnknownError, TimeoutError } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
@@ -79,6 +79,6 @@ testOnProcesses("one node of three refuses every request and says why", async ()
 async function refusalOf(ask: () => Promise<unknown>): Promise<NoLeaderError> {
   const refusal = await assertRejects(ask, ClientError);
   if (refusal instanceof NoLeaderError) return refusal;
-  assert(refusal instanceof OutcomeUnknownError || refusal instanceof NoAnswerError, refusal.message);
+  assert(refusal instanceof OutcomeUnknownError || refusal instanceof TimeoutError, refusal.message);
   return await refusalOf(ask);
 }

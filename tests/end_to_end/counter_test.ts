@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { connect, DraftyClient, RequestError } from "../../src/client/mod.ts";
+import { connect, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
@@ -69,9 +69,9 @@ class Example {
     return decoder.decode(stdout).trim();
   }
 
-  client(...ids: number[]): DraftyClient {
+  client(...ids: number[]): RpcClient {
     const servers = ids.map((id) => ({ host: "127.0.0.1", port: this.clientPorts[id - 1] ?? 0 }));
-    return new DraftyClient({ servers, timeoutMs: PATIENCE_MS });
+    return new RpcClient({ servers, timeoutMs: PATIENCE_MS });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -118,7 +118,7 @@ async function assertSeenByDrafty(directory: string): Promise<void> {
 /** What one node has, without asking the others. */
 async function sumAt(example: Example, id: number): Promise<string> {
   using client = example.client(id);
-  for await (const { answers: [sum] } of client.answers("", { isStale: true })) return decoder.decode(sum);
+  for await (const { results: [sum] } of client.queryStream("", { stale: true })) return decoder.decode(sum);
   return "nothing";
 }
 

@@ -1,6 +1,6 @@
 /** Directories that were moved, and clusters of which too little is left: `drafty adopt` and `drafty recover`. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
@@ -101,7 +101,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     // Alone it serves what it has to those who do not ask for more.
     await first.start();
     const { host, clientPort } = first.address;
-    using survivor = new DraftyClient({ servers: [{ host, port: clientPort }] });
+    using survivor = new RpcClient({ servers: [{ host, port: clientPort }] });
     await eventually("all pairs", LIMIT_MS, async () => (await survivor.dataStale()).pairs.length === 20);
     await first.kill();
 
@@ -113,7 +113,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     assertMatch(output, /the old directory is kept as .*before-recovery-/);
     await first.start();
     await eventually("node 1 to lead", LIMIT_MS, async () => (await cluster.status(1))?.role === "leader");
-    using client = new DraftyClient({ servers: [{ host, port: clientPort }] });
+    using client = new RpcClient({ servers: [{ host, port: clientPort }] });
     assertEquals((await client.data()).length, 20);
     const { index } = await client.put("more", "yes");
     assert(index > 2 ** 32, `${index}`);

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { OtherClusterError } from "../../src/client/mod.ts";
+import { ClusterMismatchError } from "../../src/client/mod.ts";
 import type { NodeAddress } from "../../src/config/mod.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
@@ -184,7 +184,7 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       ]);
       await moved.start();
       await other.waitForLeader();
-      const error = await assertRejects(() => client.put("key", "in the wrong place"), OtherClusterError);
+      const error = await assertRejects(() => client.put("key", "in the wrong place"), ClusterMismatchError);
       assertStringIncludes(error.message, clusterUid);
       const stranger = other.client();
       assertEquals(await stranger.get("key"), undefined);

@@ -104,9 +104,9 @@ testOnProcesses("npm packs modules, their declarations, README and licence, and 
   }
   await Deno.writeTextFile(
     `${folder}/typed.ts`,
-    `import { DraftyClient } from "@drafty/drafty/client";
+    `import { RpcClient } from "@drafty/drafty/client";
        import { MAX_KEY_BYTES } from "@drafty/drafty/packraft";
-       export const value = (client: DraftyClient): Promise<Uint8Array | undefined> => client.get("k");
+       export const value = (client: RpcClient): Promise<Uint8Array | undefined> => client.get("k");
        export const wrong: string = MAX_KEY_BYTES;`,
   );
   const { err } = await run(folder, Deno.execPath(), "check", "typed.ts");

@@ -29,8 +29,11 @@ testOnProcesses(
         await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
         while (performance.now() < deadlineMs) {
           const lock = await client.lock("door", { ttlMs: TTL_MS });
-          assert(last?.isHeld !== true, `${lock.token} is held, and so is ${last?.token}`);
-          assert((last?.token ?? "") < lock.token, `${lock.token} came after ${last?.token}`);
+          assert(last?.isHeld !== true, `${lock.fencingToken} is held, and so is ${last?.fencingToken}`);
+          assert(
+            (last?.fencingToken ?? "") < lock.fencingToken,
+            `${lock.fencingToken} came after ${last?.fencingToken}`,
+          );
           longestFreeMs = Math.max(longestFreeMs, performance.now() - freeMs);
           last = lock;
           await sleep(5 + 20 * Math.random());
@@ -86,7 +89,7 @@ testOnProcesses(
       child.kill("SIGSTOP");
       await using client = await connect({ servers: cluster.servers });
       const lock = await client.lock("door");
-      assert(lock.token > token, `${lock.token} after ${token}`);
+      assert(lock.fencingToken > token, `${lock.fencingToken} after ${token}`);
       child.kill("SIGCONT");
       assertEquals((await lines.read()).value?.trim(), "not held; LeaseLostError");
       assertEquals((await child.status).code, 0);

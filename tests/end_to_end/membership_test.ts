@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertLess, assertMatch } from "@std/assert";
 import { SteadyWriters } from "../../bench/transfer.ts";
-import type { DraftyClient } from "../../src/client/mod.ts";
+import type { RpcClient } from "../../src/client/mod.ts";
 import type { NodeAddress } from "../../src/config/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
@@ -254,7 +254,7 @@ async function writersOf(cluster: TestCluster): Promise<SteadyWriters> {
 }
 
 /** Registers a node, starts it, and waits until it votes. */
-async function join(cluster: TestCluster, operator: DraftyClient, id: number): Promise<void> {
+async function join(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
   const through = cluster.nodes[0]?.id ?? 0;
   const node = cluster.nodeAt(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, through)]);
   await operator.register(id, node.address);
@@ -263,13 +263,13 @@ async function join(cluster: TestCluster, operator: DraftyClient, id: number): P
 }
 
 /** Removes a member that runs, for good. Resolves to its exit code. */
-async function remove(cluster: TestCluster, operator: DraftyClient, id: number): Promise<number> {
+async function remove(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
   const code = await deregister(cluster, operator, id);
   cluster.takeOut(id);
   return code;
 }
 
-async function deregister(cluster: TestCluster, operator: DraftyClient, id: number): Promise<number> {
+async function deregister(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
   const node = cluster.node(id);
   const code = node.ended();
   await operator.deregister(id);
@@ -279,7 +279,7 @@ async function deregister(cluster: TestCluster, operator: DraftyClient, id: numb
   return endCode;
 }
 
-async function untilVoter(cluster: TestCluster, operator: DraftyClient, id: number): Promise<void> {
+async function untilVoter(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
   await eventually(`node ${id} to become a voter`, LIMIT_MS, async () => {
     if (!cluster.node(id).isRunning) throw new Error(`node ${id} does not run`);
     return (await operator.members()).members.find((member) => member.id === id)?.role === "voter";

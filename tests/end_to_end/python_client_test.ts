@@ -136,7 +136,7 @@ testOnProcesses(
       const last = await python.hear();
       assertEquals([last.role, last.sequence], ["leader", 1], "it has begun anew, as another client");
       assertMatch(`${last.cluster}`, /^[0-9a-f]{32}$/);
-      assertMatch(`${(await python.hear()).stranger}`, /^otherCluster: /);
+      assertMatch(`${(await python.hear()).stranger}`, /^clusterMismatch: /);
       assertEquals(number, 60);
       await assertReadmeLineWorks(servers[0] ?? "");
       await assertAllAgree(cluster, acknowledged);

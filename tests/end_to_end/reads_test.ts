@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { PATIENCE_MS } from "../chaos/waiting.ts";
@@ -18,7 +18,7 @@ testOnProcesses(
       await cluster.waitForLeader();
       using writer = cluster.client();
       const readers = cluster.nodes.map(({ address: { host, clientPort } }) =>
-        new DraftyClient({ servers: [{ host, port: clientPort }], readFrom: "any" })
+        new RpcClient({ servers: [{ host, port: clientPort }], readFrom: "any" })
       );
       for (let i = 0; i < 20; i++) {
         await writer.put("key", `${i}`);
@@ -39,7 +39,7 @@ testOnProcesses("a follower that is cut off serves stale reads only, and says ho
     const [follower, ...others] = cluster.nodes.filter(({ id }) => id !== leader);
     assert(follower !== undefined);
     const { host, clientPort } = follower.address;
-    using reader = new DraftyClient({
+    using reader = new RpcClient({
       servers: [{ host, port: clientPort }],
       readFrom: "any",
       timeoutMs: PATIENCE_MS,

@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { selfCommandOf } from "../../bench/self_command.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient, type ExplainResponse, type TlsOptions } from "../../src/client/mod.ts";
+import { type ExplainResponse, RpcClient, type TlsOptions } from "../../src/client/mod.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 
@@ -18,7 +18,7 @@ class Rolling implements AsyncDisposable {
   /** The configuration without TLS. */
   readonly #plain: string;
   readonly #tls: TlsOptions;
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #writers: Promise<void>[] = [];
   #isOver = false;
   readonly written: number[] = Array.from({ length: WRITERS }, () => 0);
@@ -32,12 +32,12 @@ class Rolling implements AsyncDisposable {
     for (const { address } of this.#cluster.nodes) this.#cluster.start(address.id);
     // Read at each connection, as an operator would replace the file.
     this.#tls = {
-      isOptional: true,
+      optional: true,
       get ca() {
         return files.ca;
       },
     };
-    this.#client = new DraftyClient({
+    this.#client = new RpcClient({
       servers: this.#cluster.servers,
       timeoutMs: LIMIT_MS,
       tls: this.#tls,
@@ -105,7 +105,7 @@ class Rolling implements AsyncDisposable {
 
   async #reports(): Promise<ExplainResponse[]> {
     const reports = this.#cluster.servers.map(async (server) => {
-      using client = new DraftyClient({ servers: [server], timeoutMs: 1_000, tls: this.#tls });
+      using client = new RpcClient({ servers: [server], timeoutMs: 1_000, tls: this.#tls });
       return await client.explain().catch(() => []);
     });
     return (await Promise.all(reports)).flat();

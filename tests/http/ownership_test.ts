@@ -1,6 +1,6 @@
 /** A real node logs the authenticated identity of each write, whichever port it arrives at. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { DraftyClient, UnauthenticatedError } from "../../src/client/mod.ts";
+import { RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
 import { databaseIdOf } from "../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
@@ -28,12 +28,12 @@ testOnProcesses(
     await cluster.start(1, { dataDirectory });
     const options = { servers: cluster.servers, timeoutMs: PATIENCE_MS };
     const grant = async ({ token }: Token) => {
-      using client = new DraftyClient({ ...options, token, clientId: clientId(1) });
+      using client = new RpcClient({ ...options, token, clientId: clientId(1) });
       return (await client.submit(commandOf("grantLease", { ttlMs: 3_600_000 }))).index;
     };
     const lease = await grant(SHOP);
     const send = async ({ token }: Token, name: "renewLease" | "endLease") => {
-      using client = new DraftyClient({ ...options, token });
+      using client = new RpcClient({ ...options, token });
       return resultIn((await client.submit(commandOf(name, { lease }))).result).refusal;
     };
     assertEquals(await grant(GUEST) === lease, false);
@@ -42,7 +42,7 @@ testOnProcesses(
     await cluster.start(1, { dataDirectory, isNewCluster: false });
     assertEquals(await send(GUEST, "endLease"), "notLeaseOwner");
 
-    using connected = new DraftyClient({ ...options, token: SHOP.token });
+    using connected = new RpcClient({ ...options, token: SHOP.token });
     await connected.ping();
     await writeTokens(tokensFile, [ADMIN, ROTATED, GUEST]);
     await eventually(

@@ -1,7 +1,7 @@
 /** A running node that rejects a connection or a token is diagnosed as such. */
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { statusTable } from "../../src/cli/commands/cluster/status_command.ts";
-import { connect, DraftyClient, UnreachableError } from "../../src/client/mod.ts";
+import { connect, RpcClient, UnreachableError } from "../../src/client/mod.ts";
 import { clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../src/diagnostics/explain/explanation.ts";
 import { clusterStatuses, statusesOf } from "../../src/diagnostics/explain/node_status.ts";
@@ -28,7 +28,7 @@ for (const limit of ["clientConnections", "connectionsPerAddress"]) {
 
     const platform = new PatientTime();
     const options = { platform, timeoutMs: 300 };
-    using client = new DraftyClient({ servers, ...options });
+    using client = new RpcClient({ servers, ...options });
     for (const value of ["small", "x".repeat(500_000)]) {
       const error = await assertRejects(() => platform.during(client.put("key", value)), UnreachableError);
       assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
@@ -55,7 +55,7 @@ testOnLoopback("a leader or follower that rejects the token is not shown as down
     );
     await cluster.start(node, { config: { ...cluster.config, tokensFile } });
   }
-  using admin = new DraftyClient({ servers: cluster.servers, token: "both", timeoutMs: TIMEOUT_MS });
+  using admin = new RpcClient({ servers: cluster.servers, token: "both", timeoutMs: TIMEOUT_MS });
   await admin.put("key", "value");
 
   for (const accepting of [1, 2]) {

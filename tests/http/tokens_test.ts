@@ -8,10 +8,10 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ByteWriter, STORE_COMMANDS } from "../../packraft/mod.ts";
 import {
   connect,
-  DraftyClient,
   ForbiddenError,
   openKv,
-  RefusedError,
+  RejectedError,
+  RpcClient,
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
@@ -66,8 +66,8 @@ class TokenCluster implements AsyncDisposable {
     await writeTokens(`${this.#folder}/tokens.toml`, tokens);
   }
 
-  client(token?: string): DraftyClient {
-    return new DraftyClient({ servers: this.servers, timeoutMs: LIMIT_MS, ...(token ? { token } : {}) });
+  client(token?: string): RpcClient {
+    return new RpcClient({ servers: this.servers, timeoutMs: LIMIT_MS, ...(token ? { token } : {}) });
   }
 
   /** Sends a call of KV Connect to a node. */
@@ -117,9 +117,9 @@ testOnProcesses(
     await shop.put("guarded", "v", { lease });
     await using own = await partly.lease({ ttlMs: LIMIT_MS });
     await partly.put("part/own", "v", { lease: own });
-    await own.end();
+    await own.revoke();
     assertEquals(await shop.get("part/own"), undefined);
-    await assertRejects(() => partly.put("part/b", "v", { lease }), RefusedError);
+    await assertRejects(() => partly.put("part/b", "v", { lease }), RejectedError);
     const ending = new ByteWriter();
     ending.raw(Uint8Array.of(0, STORE_COMMANDS.endLease.number));
     STORE_COMMANDS.endLease.schema.write(ending, { lease: lease.id });

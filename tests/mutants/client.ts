@@ -93,7 +93,7 @@ export default [
   {
     name: "a rejected renewal is ignored",
     ...LEASE,
-    find: "error instanceof RefusedError",
+    find: "error instanceof RejectedError",
     replace: "false",
   },
 ] satisfies SourceMutant[];

@@ -8,14 +8,14 @@ export default [
     name: "reads skip the read index",
     file: "src/http/kv_connect/cluster_store.ts",
     find: "read(read, { timeoutMs })",
-    replace: "read(read, { timeoutMs, isStale: true })",
+    replace: "read(read, { timeoutMs, stale: true })",
     test,
   },
   {
     name: "lists skip the read index",
     file: "src/http/kv_connect/cluster_store.ts",
     find: "read(read, { timeoutMs })",
-    replace: "read(read, { timeoutMs, isStale: queue === this.#lists })",
+    replace: "read(read, { timeoutMs, stale: queue === this.#lists })",
     test,
   },
   {

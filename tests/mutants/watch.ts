@@ -54,7 +54,7 @@ export default [
   {
     name: "watch-start-delays-renewals",
     file: "src/client/session/writes.ts",
-    find: " && !this.isUrgent",
+    find: " && !this.urgent",
     replace: "",
     test: "tests/client/watch_lifecycle_test.ts",
   },

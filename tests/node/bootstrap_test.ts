@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseClusterConfig, startNode } from "../../node.ts";
-import { ClientError, DraftyClient } from "../../src/client/mod.ts";
+import { ClientError, RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { HOST, testOnLoopback } from "./loopback.ts";
 
@@ -19,7 +19,7 @@ testOnLoopback("clients of a new cluster learn that it is waiting for its last m
     let error: ClientError | undefined;
     // On a busy machine the deadline may pass before any response arrives.
     for (let timeoutMs = 200; error?.code !== "noLeader" && timeoutMs < 20_000; timeoutMs *= 2) {
-      using client = new DraftyClient({ servers, timeoutMs });
+      using client = new RpcClient({ servers, timeoutMs });
       error = await assertRejects(() => client.get("k"), ClientError);
     }
     assertEquals([error?.code, error?.reason], ["noLeader", "bootstrapping"]);

@@ -4,9 +4,9 @@ import { Counter } from "../../examples/counter/counter.ts";
 import { encodeMembership } from "../../packraft/mod.ts";
 import {
   ClientClosedError,
-  DraftyClient,
-  OtherClusterError,
+  ClusterMismatchError,
   RequestError,
+  RpcClient,
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
@@ -31,7 +31,7 @@ class Fixture implements AsyncDisposable {
   readonly #running: RunningNode[] = [];
   readonly server = { host: HOST, port: this.#ports[1] ?? 0 };
   readonly newAddress = { host: HOST, peerPort: this.#ports[2] ?? 0, clientPort: this.#ports[3] ?? 0 };
-  readonly client = new DraftyClient({ servers: [this.server], timeoutMs: 20_000 });
+  readonly client = new RpcClient({ servers: [this.server], timeoutMs: 20_000 });
 
   async start(name: string, options: Partial<ServingOptions>): Promise<RunningNode> {
     const [peerPort, port] = this.#ports;
@@ -135,7 +135,7 @@ testOnLoopback(
     const join = fixture.client;
     await assertRejects(
       () => fixture.start("new", { config, join }),
-      OtherClusterError,
+      ClusterMismatchError,
       'this one to "shop" (shop.toml)',
     );
   },
@@ -155,7 +155,7 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
   );
   await assertRejects(
     () => fixture.start("new", { config, join }),
-    OtherClusterError,
+    ClusterMismatchError,
     `with the uid ${clusterUid}, and this one to id_pin ${idPin} (shop.toml)`,
   );
 });
@@ -230,7 +230,11 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
     members: () => fail("it asks a stranger for the members"),
     explain: () => fail("it asks a stranger for the members"),
   };
-  await assertRejects(() => fixture.start("new", { config, join }), OtherClusterError, "with the uid cdcd");
+  await assertRejects(
+    () => fixture.start("new", { config, join }),
+    ClusterMismatchError,
+    "with the uid cdcd",
+  );
 });
 
 testOnLoopback(
@@ -250,7 +254,7 @@ testOnLoopback(
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();
-  const join = new DraftyClient({ servers: [fixture.server] });
+  const join = new RpcClient({ servers: [fixture.server] });
   const starting = fixture.start("new", { join });
   join.close();
   await assertRejects(() => starting, ClientClosedError);

@@ -10,7 +10,7 @@ import {
   type RunningNode,
   startNode,
 } from "../../node.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
 import { ReplicatedState } from "../../src/state_machine/mod.ts";
@@ -44,8 +44,8 @@ class Pair implements AsyncDisposable {
     return running;
   }
 
-  connect(): DraftyClient {
-    return new DraftyClient({
+  connect(): RpcClient {
+    return new RpcClient({
       servers: [{ host: HOST, port: this.addressOf(1).clientPort }],
       timeoutMs: 20_000,
     });

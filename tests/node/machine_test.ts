@@ -1,6 +1,6 @@
 /** A node with a state machine of somebody else's, who may ask for much, leave early, and make mistakes. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { DraftyClient, OutcomeUnknownError, RequestError } from "../../src/client/mod.ts";
+import { OutcomeUnknownError, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
@@ -53,7 +53,7 @@ class Endless implements StateMachine {
 class Fixture implements AsyncDisposable {
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
   readonly #ports = freePorts(HOST, 2);
-  readonly client = new DraftyClient({
+  readonly client = new RpcClient({
     servers: [{ host: HOST, port: this.#ports[1] ?? 0 }],
     timeoutMs: 20_000,
   });
@@ -96,7 +96,7 @@ testOnLoopback(
     const machine = new Endless();
     await fixture.start(machine);
     let pages = 0;
-    for await (const { answers } of fixture.client.answers("")) {
+    for await (const { results: answers } of fixture.client.queryStream("")) {
       assert(answers.every(({ length }) => length === ANSWER.length));
       if (++pages === 3) break;
     }
@@ -275,7 +275,7 @@ for (
         await fixture.client.submit("1");
         await assertRejects(
           async () => {
-            for await (const { news } of fixture.client.subscribe("")) gotCount += news.length;
+            for await (const { events: news } of fixture.client.subscribe("")) gotCount += news.length;
           },
           RequestError,
           `"endless" failed to give its news: ${problem}`,

@@ -3,7 +3,7 @@
  */
 import { Session } from "node:inspector";
 import { assert, assertEquals } from "@std/assert";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/server/start.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
@@ -35,7 +35,7 @@ testOnProcesses("a put passes the files that the README names, all of them", asy
   const dataDirectory = await Deno.makeTempDir({ prefix: "drafty-put-path-" });
   const node = await startNode({ config, node: 1, dataDirectory, log: () => {} });
   try {
-    using client = new DraftyClient({
+    using client = new RpcClient({
       servers: [{ host: "127.0.0.1", port: clientPort }],
       timeoutMs: 20_000,
     });

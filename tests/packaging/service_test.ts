@@ -2,7 +2,7 @@
  * The service in `deploy/` as it is: its command runs a node that has only the permissions of `drafty permissions`.
  */
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { build } from "../../tools/build.ts";
 import { PERMISSIONS, VARIABLES } from "../../tools/permissions.ts";
@@ -60,7 +60,7 @@ async function logOfService(flags: string, { isLinked = false } = {}): Promise<s
     }).spawn();
     const log = new Response(node.stderr).text();
     {
-      using client = new DraftyClient({
+      using client = new RpcClient({
         servers: [{ host: HOST, port: clientPort }],
         timeoutMs: 30_000,
       });

@@ -111,7 +111,7 @@ Deno.test("after an election timeout it goes on, and says why it came to nothing
   const reason = "node 3 was told to stand, and was not elected in time";
   assertEquals(readies.flatMap(({ refused }) => refused), [{
     token: 7,
-    reason: "notNow",
+    reason: "failedPrecondition",
     code: "notInTime",
     detail: reason,
     mayYetHappen: true,
@@ -144,9 +144,9 @@ Deno.test("if the successor did not catch up, that is the reason", () => {
 Deno.test("a transfer to one that cannot lead is refused at once, with the reason", () => {
   const leader = settledLeader(VOTERS, [4]);
   assertEquals(refusal(leader, 9), "badRequest: node 9 is not a member; the members are 1, 2, 3, 4");
-  assertEquals(refusal(leader, 4), "notNow: node 4 is a learner, which cannot lead");
+  assertEquals(refusal(leader, 4), "failedPrecondition: node 4 is a learner, which cannot lead");
   passTime(leader, ELECTION_MAX_MS + HEARTBEAT_MS, [2]);
-  assertEquals(refusal(leader, 3), "notNow: node 3 has not been heard from lately");
+  assertEquals(refusal(leader, 3), "failedPrecondition: node 3 has not been heard from lately");
   assertEquals(leader.view.role, "leader");
 });
 
@@ -157,7 +157,7 @@ Deno.test("a server that does not lead refuses; one alone has nobody to hand ove
   const alone = new TestServer(1, [1]);
   alone.wait(0);
   alone.settle();
-  assertEquals(refusal(alone, 0), "notNow: no other voter has been heard from");
+  assertEquals(refusal(alone, 0), "failedPrecondition: no other voter has been heard from");
 });
 
 Deno.test("a transfer to the leader itself has come about already", () => {
@@ -204,7 +204,7 @@ Deno.test("who asks for the same transfer meanwhile is told with the others, and
   assertEquals(leader.settle().refused, [
     {
       token: 10,
-      reason: "notNow",
+      reason: "failedPrecondition",
       code: "otherTransfer",
       detail: "it is being handed over to node 3 already",
     },

@@ -64,7 +64,7 @@ Deno.test("a command above the cluster's level is refused, with the version that
   replica.flush();
   hear(0);
   const refusal =
-    "notNow: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
+    "failedPrecondition: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
   assertEquals(replica.explanation().warnings, [
     "it refuses the new commands of levelled 0.2.0 until that version runs on node 2",
@@ -99,7 +99,7 @@ Deno.test("a member that knew the level and has gone silent is named as the one 
     passTime(replica, ms, ms + 10);
     replica.receive(2, acknowledgement(1, 1), { level: ms < 350 ? 0 : 1 });
   }
-  assertMatch(`${submit(1)}`, /^notNow: .* start node 3 with levelled 0.2.0 or later$/);
+  assertMatch(`${submit(1)}`, /^failedPrecondition: .* start node 3 with levelled 0.2.0 or later$/);
 });
 
 Deno.test("a leader that has another name for the level of its log logs no command of that level", () => {

@@ -183,7 +183,7 @@ Deno.test("a transfer that fails is told with the reason: at once, or after an e
     fixture.wait(10);
     fixture.acknowledge(1);
   }
-  assertEquals(fixture.outcome("go"), "notNow unknown", "node 2 may still be elected");
+  assertEquals(fixture.outcome("go"), "failedPrecondition unknown", "node 2 may still be elected");
   assertEquals(textOf(fixture, "go"), "node 2 was told to stand, and was not elected in time");
   fixture.put("write", 1);
   fixture.replica.flush();

@@ -23,7 +23,7 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import type { EncodedValue, Lifetime } from "../../client/mod.ts";
+import type { EncodedValue, ExpiryOptions } from "../../client/mod.ts";
 import { type Arguments, type Option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
 import {
@@ -44,7 +44,7 @@ export type Step =
   & { readonly key: TypedKey }
   & (
     | { readonly kind: "check"; /** null: the key must not exist. */ readonly version: string | null }
-    | { readonly kind: "set"; readonly value: EncodedValue; readonly lifetime: Lifetime }
+    | { readonly kind: "set"; readonly value: EncodedValue; readonly lifetime: ExpiryOptions }
     | { readonly kind: "delete" | "deletePrefix" }
     | { readonly kind: "sum" | "min" | "max"; readonly number: bigint }
   );

@@ -16,7 +16,13 @@
  * @module
  */
 import { compareBytes } from "../../../packraft/mod.ts";
-import { type EncodedValue, encodeTupleKey, encodeV8, type Entry, type Lifetime } from "../../client/mod.ts";
+import {
+  type EncodedValue,
+  encodeTupleKey,
+  encodeV8,
+  type Entry,
+  type ExpiryOptions,
+} from "../../client/mod.ts";
 import { tupleIn } from "../../encodings/mod.ts";
 import { UsageError } from "../errors.ts";
 import { jsonOf } from "./json.ts";
@@ -105,7 +111,7 @@ export function digitsOfJson(u64: unknown, where: string): string {
 export function lifetimeOfJson(
   { expires_at: expiresAt, ttl_ms: ttlMs }: JsonObject,
   where: string,
-): Lifetime {
+): ExpiryOptions {
   const time = expiresAt === undefined ? undefined : new Date(stringify(expiresAt));
   if (time !== undefined && !(time.getTime() > 0)) {
     throw new UsageError(

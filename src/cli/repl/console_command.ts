@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyClient, RequestError } from "../../client/mod.ts";
+import { RequestError, RpcClient } from "../../client/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { targetsOf } from "../commands/client/client_targets.ts";
 import { credentialsOf } from "../commands/client/credentials.ts";
@@ -28,7 +28,7 @@ export async function runConsole(given: Arguments, io: CliIo): Promise<number> {
   if (target === undefined || other !== undefined) {
     throw new UsageError("console needs to know which node; name it: drafty console --node 1");
   }
-  using client = new DraftyClient({
+  using client = new RpcClient({
     ...credentialsOf(given),
     platform,
     insecure,

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
-import { ClientError, type DraftyClient, RequestError } from "../../client/mod.ts";
+import { ClientError, RequestError, type RpcClient } from "../../client/mod.ts";
 import { shownOn } from "../terminal/word_wrap.ts";
 import type { CliIo } from "../terminal/io.ts";
 
@@ -14,12 +14,12 @@ export type ConsoleAnswer = ClientResponseOf<"ConsoleResponse">;
 const SWITCH = /^\s*(server-msgs|client-msgs)\b/;
 
 export class ConsoleTalk {
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #io: CliIo;
   readonly #switches = new Map<string, string>();
   #areSwitchesSet = false;
 
-  constructor(client: DraftyClient, switches: readonly string[], io: CliIo) {
+  constructor(client: RpcClient, switches: readonly string[], io: CliIo) {
     this.#client = client;
     this.#io = io;
     for (const line of switches) this.#note(line);

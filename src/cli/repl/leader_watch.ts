@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClusterMember, DraftyClient } from "../../client/mod.ts";
+import type { ClusterMember, RpcClient } from "../../client/mod.ts";
 import { endOfError } from "../errors.ts";
 import { nodeList } from "../../diagnostics/explain/phrases.ts";
 
@@ -14,7 +14,7 @@ const LOOK_LIMIT_MS = 3_000;
 
 export interface LeaderWatchOptions {
   /** Returns the present client: after an interruption there is a new one. */
-  readonly client: () => DraftyClient;
+  readonly client: () => RpcClient;
   /** Called with the members. They are requested when another node leads. */
   readonly learn: (members: readonly ClusterMember[]) => void;
   readonly tell: (news: string) => void;

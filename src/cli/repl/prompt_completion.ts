@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DraftyClient } from "../../client/mod.ts";
+import type { RpcClient } from "../../client/mod.ts";
 import { textOf } from "../../diagnostics/explain/json.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
 import { commandNamed } from "../command.ts";
@@ -19,7 +19,7 @@ const MAX_KEYS = 100;
 
 /** What the completion knows of the cluster. */
 export interface Known {
-  readonly client: Pick<DraftyClient, "pages">;
+  readonly client: Pick<RpcClient, "pages">;
   members(timeoutMs: number): Promise<readonly { readonly id: number }[]>;
 }
 
@@ -83,7 +83,7 @@ async function nodes(known: Known): Promise<string[]> {
 async function keysFrom(begun: string, { client }: Known): Promise<string[]> {
   const keys: string[] = [];
   try {
-    for await (const { pairs } of client.pages({ isStale: true, timeoutMs: LIMIT_MS })) {
+    for await (const { pairs } of client.pages({ stale: true, timeoutMs: LIMIT_MS })) {
       for (const pair of pairs) {
         const key = textOf(pair.key);
         if (key?.startsWith(begun) === true && !/\p{C}/u.test(key)) keys.push(key);

@@ -6,8 +6,8 @@
 import {
   ClientClosedError,
   type ClusterMember,
-  type DraftyClient,
   nameOf,
+  type RpcClient,
   type ServerAddress,
 } from "../../client/mod.ts";
 import { type Arguments, parseArguments } from "../arguments.ts";
@@ -31,7 +31,7 @@ const OPTIONS = optionsOf({ options: REQUEST_OPTIONS, commands: CLIENT_COMMANDS 
 
 /** The command that runs now. */
 interface Running {
-  readonly client: DraftyClient;
+  readonly client: RpcClient;
   readonly interruption: PromiseWithResolvers<never>;
   timer?: ReturnType<typeof setTimeout>;
 }
@@ -64,7 +64,7 @@ export class PromptSession implements Disposable {
   }
 
   /** The client for requests in the background, such as keys for completion. */
-  get client(): DraftyClient {
+  get client(): RpcClient {
     return this.#asking.client;
   }
 
@@ -125,7 +125,7 @@ export class PromptSession implements Disposable {
   #open(): Asking {
     const others = this.#members.map(addressOf);
     const asking = askingOf(this.#given, this.#node, {
-      isOneShot: false,
+      oneShot: false,
       others,
       onRedirect: () => void this.#watch?.look(),
     });
@@ -162,7 +162,7 @@ export class PromptSession implements Disposable {
 
   /** Makes a client for one command that says whom to ask, or how. */
   async #askingFor(request: Request, given: Arguments, isElsewhere: boolean): Promise<Asking> {
-    const how = { timeoutMs: request.command.timeoutMs, isOneShot: true };
+    const how = { timeoutMs: request.command.timeoutMs, oneShot: true };
     if (isElsewhere) return askingOf(given, request.node, how);
     const node = request.node ?? this.#node;
     if (node === undefined) return askingOf(given, node, { ...how, others: this.#members.map(addressOf) });

@@ -147,7 +147,7 @@ export class Kv implements Disposable {
       checkReadKey(before);
     }
     checkRanges(ranges.length, ranges.reduce((sum, { limit }) => sum + limit, 0));
-    return await this.#calls.read({ space: this.#space, ranges }, { isStale: consistency === "eventual" });
+    return await this.#calls.read({ space: this.#space, ranges }, { stale: consistency === "eventual" });
   }
 
   #checkOpen(): void {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { HistoryGoneError } from "../errors.ts";
+import { CompactedError } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { StoreCalls } from "../store/mod.ts";
 import { pause } from "../store/pause.ts";
@@ -78,7 +78,7 @@ async function* statesOf(
     } catch (error) {
       if (signal.aborted) return;
       if (isRetryable(error)) setStatus({ connected: false, error });
-      else if (!(error instanceof HistoryGoneError)) throw error;
+      else if (!(error instanceof CompactedError)) throw error;
       // There was no leader for a while, or the nodes no longer keep the news. The state can be read again.
       await pause(calls.platform, RETRY_PAUSE_MS, signal);
     } finally {

@@ -8,10 +8,10 @@
 import type { Attempt } from "./retry_policy.ts";
 import {
   type ClientError,
-  NoAnswerError,
   NoLeaderError,
   NoSpaceError,
   OutcomeUnknownError,
+  TimeoutError,
   UnreachableError,
 } from "../errors.ts";
 
@@ -94,7 +94,7 @@ export class Troubles {
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
       );
     }
-    return new NoAnswerError(`no answer ${after}: nothing was changed`);
+    return new TimeoutError(`no answer ${after}: nothing was changed`);
   }
 }
 

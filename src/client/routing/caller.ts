@@ -153,7 +153,7 @@ export class Caller {
     ended: (leader: ServerAddress, outcome: Outcome) => void,
   ): boolean {
     const { servers, search: { leader } } = this.#shared;
-    if (leader === undefined || !needsLeader(request) || this.#options.isOneShot) return false;
+    if (leader === undefined || !needsLeader(request) || this.#options.oneShot) return false;
     const leftMs = limits.deadlineMs - servers.turnMs;
     if (leftMs <= 0 || servers.isClosed || limits.signal?.aborted === true) return false;
     try {

@@ -6,7 +6,7 @@
 import type { ClientRequest, ClientResponse, ClientResponseOf, ReadMode } from "../../../packraft/mod.ts";
 import type { Outcome } from "../transport/connection.ts";
 import type { Attempt } from "./retry_policy.ts";
-import { BadAnswerError } from "../errors.ts";
+import { ProtocolError } from "../errors.ts";
 
 /** The response that answers each request. */
 const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
@@ -95,7 +95,7 @@ export function expected<Name extends ClientResponse["type"]>(
   name: Name,
 ): ClientResponseOf<Name> {
   if (response?.type !== name) {
-    throw new BadAnswerError(`the node answered with ${response?.type}, not ${name}`);
+    throw new ProtocolError(`the node answered with ${response?.type}, not ${name}`);
   }
   return response as ClientResponseOf<Name>;
 }

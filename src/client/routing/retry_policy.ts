@@ -13,10 +13,10 @@
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import {
   type ClientError,
+  ClusterMismatchError,
+  FailedPreconditionError,
   ForbiddenError,
   NoSpaceError,
-  NotNowError,
-  OtherClusterError,
   OutcomeUnknownError,
   RequestError,
   SessionLostError,
@@ -65,7 +65,7 @@ export function doesNotLead(attempt: Attempt): boolean {
   const { response } = attempt;
   if (response.type !== "ErrorResponse") return response.type === "RedirectResponse";
   return response.code === "noLeader" || response.code === "leadershipLost" ||
-    response.code === "shuttingDown" || response.code === "otherCluster";
+    response.code === "shuttingDown" || response.code === "clusterMismatch";
 }
 
 /** Limits how many redirects the client follows in a row; no cluster has so many nodes. */
@@ -173,17 +173,23 @@ export class RequestProgress {
         const next = stays ? server : this.#listedAfter(server);
         return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
       }
-      case "notNow":
+      case "failedPrecondition":
         // The leader has given up the transfer, but its successor may still be elected.
         if (response.reason === "notInTime" && response.outcome === "unknown") {
-          return { kind: "fail", error: new NotNowError(response.message, response.reason, true) };
+          return {
+            kind: "fail",
+            error: new FailedPreconditionError(response.message, response.reason, true),
+          };
         }
-        return { kind: "fail", error: this.#failure(NotNowError, response.message, response.reason) };
+        return {
+          kind: "fail",
+          error: this.#failure(FailedPreconditionError, response.message, response.reason),
+        };
       case "unauthenticated":
         return { kind: "fail", error: this.#failure(UnauthenticatedError, response.message) };
       case "forbidden":
         return { kind: "fail", error: this.#failure(ForbiddenError, response.message) };
-      case "otherCluster":
+      case "clusterMismatch":
         return this.#afterStranger(server, response.message);
       case "noLeader":
       case "leadershipLost":
@@ -196,7 +202,7 @@ export class RequestProgress {
   #afterStranger(server: ServerAddress, message: string): Decision {
     if (!isAmong(server, this.#strangers)) this.#strangers.push(server);
     if (this.#servers.some((known) => !isAmong(known, this.#strangers))) return this.#next(server);
-    return { kind: "fail", error: this.#failure(OtherClusterError, message) };
+    return { kind: "fail", error: this.#failure(ClusterMismatchError, message) };
   }
 
   #failure(

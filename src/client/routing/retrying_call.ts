@@ -9,7 +9,7 @@ import { attemptOf, isFinal, isWrite, needsLeader, readModeOf } from "./response
 import { beganMs, type CallLimits } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
 import { type Attempt, doesNotLead, isSilence, type RequestProgress } from "./retry_policy.ts";
-import { clientClosed, NoAnswerError, OutcomeUnknownError, RequestError } from "../errors.ts";
+import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "../transport/page_queue.ts";
@@ -255,7 +255,7 @@ function brokenOff(
   server: ServerAddress,
   request: ClientRequest,
   outcome: Outcome,
-): NoAnswerError | RequestError {
+): TimeoutError | RequestError {
   const last = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
   // The state machine has failed. It would do the same for whoever asks again.
   if (last?.type === "ErrorResponse" && last.code === "badRequest") {
@@ -265,7 +265,7 @@ function brokenOff(
   const fix = request.type === "SubscribeRequest"
     ? "watch() resumes automatically; after subscribe(), subscribe again and expect missed events"
     : "ask again for all of it";
-  return new NoAnswerError(`the answer of ${nameOf(server)} broke off (${why}); ${fix}`);
+  return new TimeoutError(`the answer of ${nameOf(server)} broke off (${why}); ${fix}`);
 }
 
 function reasonIn(last: ClientResponse | undefined): string {

@@ -17,7 +17,7 @@ const LONG_TURN_MS = 10;
 export interface ServersOptions {
   readonly servers: readonly ServerAddress[];
   readonly attemptTimeoutMs: number;
-  readonly isOneShot: boolean;
+  readonly oneShot: boolean;
   readonly cluster: MeantCluster;
   readonly token?: string | undefined;
   readonly platform: EventPlatform;
@@ -81,11 +81,11 @@ export class Servers {
     // A long answer gets a connection of its own, so that other requests do not wait behind it and the client can end
     // it. News comes in small pieces and can be ended separately.
     const isForNews = request.type === "SubscribeRequest";
-    const isOneShot = this.#options.isOneShot || (pages !== undefined && !isForNews);
-    const connection = isOneShot ? this.#connect(server) : this.#connectionTo(server);
-    if (isOneShot) this.#oneShots.add(connection);
+    const oneShot = this.#options.oneShot || (pages !== undefined && !isForNews);
+    const connection = oneShot ? this.#connect(server) : this.#connectionTo(server);
+    if (oneShot) this.#oneShots.add(connection);
     try {
-      const settle = isOneShot ? this.#closingFirst(connection, ended) : ended;
+      const settle = oneShot ? this.#closingFirst(connection, ended) : ended;
       const id = connection.ask(request, limitMs, this.turnMs, settle, onPage, leftMs);
       if (pages !== undefined) {
         pages.cancel = () => isForNews ? connection.unsubscribe(id) : connection.close();

@@ -15,7 +15,7 @@ const MIN_SWEEP_MS = 20;
 export interface WaitingWrite {
   readonly deadlineMs: number;
   /** Whether it goes before those that are not. */
-  readonly isUrgent: boolean;
+  readonly urgent: boolean;
   /** Its time is up. It may be told so again. */
   expire(): void;
 }
@@ -38,7 +38,7 @@ export class WriteLine<Write extends WaitingWrite> {
   }
 
   push(write: Write): void {
-    (write.isUrgent ? this.#urgent : this.#others).push(write);
+    (write.urgent ? this.#urgent : this.#others).push(write);
     if (write.deadlineMs + MIN_SWEEP_MS < this.#sweepMs) this.#sweepAt(write.deadlineMs);
   }
 

@@ -84,7 +84,7 @@ export class WriteWindow {
 
   #hasRoomFor(write: SessionWrite): boolean {
     return this.#nextSequence - this.#endedUpTo <= this.#maxSpan &&
-      (this.#bytesUnderWay < MAX_BYTES || write.isUrgent);
+      (this.#bytesUnderWay < MAX_BYTES || write.urgent);
   }
 
   #take({ sizeBytes }: SessionWrite): WriteSession {

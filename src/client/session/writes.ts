@@ -25,7 +25,7 @@ import { type SessionWrite, type WriteSession, WriteWindow } from "./write_windo
 /** How one kind of write is asked for and answered. `subject` is its key or command. */
 export interface WriteKind<Result> {
   /** Whether it goes before the writes that wait for room in the session. */
-  readonly isUrgent?: boolean;
+  readonly urgent?: boolean;
   requestOf(
     session: WriteSession,
     subject: Uint8Array,
@@ -62,10 +62,10 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 
 export function submitTo(
   machine: MachineField,
-  isUrgent = false,
+  urgent = false,
 ): WriteKind<{ result: Uint8Array; index: number }> {
   return {
-    isUrgent,
+    urgent,
     requestOf: ({ clientId, sequence, answeredUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -156,8 +156,8 @@ export class Write<Result> implements SessionWrite, CallUser {
     return this.#limits.deadlineMs;
   }
 
-  get isUrgent(): boolean {
-    return this.#kind.isUrgent === true;
+  get urgent(): boolean {
+    return this.#kind.urgent === true;
   }
 
   /** Sends it as soon as the session has room. */
@@ -166,7 +166,7 @@ export class Write<Result> implements SessionWrite, CallUser {
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
     // Lease renewals bypass the barriers. Other writes wait outside the window, so that they cannot fill it meanwhile.
-    if (this.#writer.barriers.isBlocking && !this.isUrgent) this.#writer.defer(this, () => this.#enqueue());
+    if (this.#writer.barriers.isBlocking && !this.urgent) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
 

@@ -22,7 +22,7 @@ import { Lease } from "./lease.ts";
 import { refusedBy } from "./rejections.ts";
 
 /** How long a pair exists. By default for ever. */
-export interface Lifetime {
+export interface ExpiryOptions {
   /**
    * In ms. The pair goes after this time; only time in which the cluster has a leader counts, whatever the clocks say.
    */
@@ -33,11 +33,11 @@ export interface Lifetime {
   readonly lease?: Lease | undefined;
 }
 
-export const LIFETIME_OPTIONS: OptionSchema<Lifetime> = { ttlMs: "any", expiresAt: "any", lease: "any" };
-const LIFETIME = Object.keys(LIFETIME_OPTIONS) as (keyof Lifetime)[];
+export const LIFETIME_OPTIONS: OptionSchema<ExpiryOptions> = { ttlMs: "any", expiresAt: "any", lease: "any" };
+const LIFETIME = Object.keys(LIFETIME_OPTIONS) as (keyof ExpiryOptions)[];
 
 /** The result of an atomic operation. */
-export type Committed =
+export type CommitResult =
   | { readonly ok: true; /** The version of everything that was written. */ readonly version: string }
   /**
    * A check failed, so nothing was written. `failed` has the keys with their present versions; null if a key does not
@@ -90,12 +90,12 @@ export class AtomicOperation {
   }
 
   /** Sets a key. */
-  set(key: Key, value: Value, lifetime: Lifetime = {}): this {
+  set(key: Key, value: Value, lifetime: ExpiryOptions = {}): this {
     return this.#set("set", key, value, lifetime);
   }
 
   /** Sets the key that consists of `key` and the version of this write. Such keys are in the order of their writes. */
-  setVersionstamped(key: Key, value: Value, lifetime: Lifetime = {}): this {
+  setVersionstamped(key: Key, value: Value, lifetime: ExpiryOptions = {}): this {
     return this.#set("setVersionstamped", key, value, lifetime);
   }
 
@@ -129,9 +129,9 @@ export class AtomicOperation {
 
   /**
    * Sends the operation. A check that fails is a result, not an error. If the store refuses a write, this rejects with
-   * a `RefusedError`, and nothing is written.
+   * a `RejectedError`, and nothing is written.
    */
-  async commit(options?: CallOptions): Promise<Committed> {
+  async commit(options?: CallOptions): Promise<CommitResult> {
     validateOptions("commit()", options, CALL_OPTIONS);
     const { version, result } = await this.#calls.write(
       { space: this.#space, checks: this.#checks, mutations: this.#mutations },
@@ -146,7 +146,7 @@ export class AtomicOperation {
     return { ok: false, failed };
   }
 
-  #set(kind: "set" | "setVersionstamped", key: Key, value: Value, lifetime: Lifetime): this {
+  #set(kind: "set" | "setVersionstamped", key: Key, value: Value, lifetime: ExpiryOptions): this {
     validateOptions(`${kind}()`, lifetime, LIFETIME_OPTIONS);
     const { ttlMs = 0, expiresAt, lease } = lifetime;
     if (lease !== undefined && !(lease instanceof Lease)) {

@@ -27,9 +27,9 @@ import {
   type StoreQuestions,
   type Watch,
 } from "../../../packraft/mod.ts";
-import type { DraftyClient } from "../client.ts";
-import { BadAnswerError, clientClosed, RequestError } from "../errors.ts";
-import type { CallOptions, MachineCallOptions } from "../options.ts";
+import type { RpcClient } from "../client.ts";
+import { clientClosed, ProtocolError, RequestError } from "../errors.ts";
+import type { CallOptions, StateMachineCallOptions } from "../options.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 
 /** One page of a read. */
@@ -76,10 +76,10 @@ const NO_PUT = 0;
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
 
-/** The commands and questions of the store. A `DraftyStore` uses them. */
+/** The commands and questions of the store. A `Client` uses them. */
 export class StoreCalls {
   /** The client that sends them. */
-  readonly client: DraftyClient;
+  readonly client: RpcClient;
   /** Time and chance. */
   readonly platform: ClientPlatform;
   /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
@@ -88,7 +88,7 @@ export class StoreCalls {
   #releasing: Promise<void> | undefined;
 
   /** `platform` must be that of the client. */
-  constructor(client: DraftyClient, platform: ClientPlatform) {
+  constructor(client: RpcClient, platform: ClientPlatform) {
     this.client = client;
     this.platform = platform;
   }
@@ -139,7 +139,7 @@ export class StoreCalls {
   async command<Name extends Exclude<keyof StoreCommands, "delete">>(
     name: Name,
     fields: StoreCommands[Name],
-    options?: CallOptions & { readonly isUrgent?: boolean },
+    options?: CallOptions & { readonly urgent?: boolean },
   ): Promise<WriteResult> {
     const { number } = STORE_COMMANDS[name];
     const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
@@ -149,9 +149,9 @@ export class StoreCalls {
   }
 
   /** Reads several ranges as they are at one moment. */
-  async read(read: Read, options?: CallOptions & { readonly isStale?: boolean }): Promise<ReadResult> {
+  async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[], count: 0, hasMore: false }));
-    const { answers, appliedIndex } = await this.client.queryOnce(
+    const { results: answers, appliedIndex } = await this.client.queryOnce(
       questionOf("read", read),
       forStore(options),
     );
@@ -172,7 +172,10 @@ export class StoreCalls {
     options?: CallOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     for await (
-      const { answers, appliedIndex } of this.client.answers(questionOf("read", read), forStore(options))
+      const { results: answers, appliedIndex } of this.client.queryStream(
+        questionOf("read", read),
+        forStore(options),
+      )
     ) {
       for (const answer of answers) {
         yield { ...decoded(READ_ANSWER, answer), version: appliedIndex };
@@ -188,7 +191,10 @@ export class StoreCalls {
     options?: CallOptions & { readonly serverNumber?: number },
   ): AsyncGenerator<Told, void> {
     for await (
-      const { news, toldUpTo } of this.client.subscribe(questionOf("watch", watch), forStore(options))
+      const { events: news, progressIndex: toldUpTo } of this.client.subscribe(
+        questionOf("watch", watch),
+        forStore(options),
+      )
     ) {
       yield { news: news.map((piece) => decoded(NEWS, piece)), toldUpTo };
     }
@@ -210,8 +216,8 @@ export class StoreCalls {
 /** Without the name, another state machine would take the store's bytes for its own commands and questions. */
 function forStore<Options extends CallOptions>(
   options: Options | undefined,
-): Partial<Options> & MachineCallOptions {
-  return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & MachineCallOptions;
+): Partial<Options> & StateMachineCallOptions {
+  return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & StateMachineCallOptions;
 }
 
 function decoded<T>(codec: Codec<T>, answer: Uint8Array): T {
@@ -219,7 +225,7 @@ function decoded<T>(codec: Codec<T>, answer: Uint8Array): T {
     return codec.read(new ByteReader(answer));
   } catch (error) {
     if (!(error instanceof PackraftError)) throw error;
-    throw new BadAnswerError(`the answer is not one of the key-value store (${error.message})`);
+    throw new ProtocolError(`the answer is not one of the key-value store (${error.message})`);
   }
 }
 

@@ -3,36 +3,36 @@
  *
  * @module
  */
-import { DraftyClient } from "../client.ts";
+import { RpcClient } from "../client.ts";
 import { RequestError } from "../errors.ts";
-import { CLIENT_OPTIONS, type DraftyClientOptions } from "../options.ts";
+import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
 import { StoreCalls } from "./calls.ts";
-import { DraftyStore } from "./store.ts";
+import { Client } from "./store.ts";
 
 /** The port of an address that names none. */
 const DEFAULT_PORT = 9_001;
 
 /**
  * Connects to a cluster. Resolves when a node has answered. Give the addresses of all nodes, so that any of them may be
- * down: `"db1:9001,db2:9001,db3:9001"`, a list, or the options of a `DraftyClient`.
+ * down: `"db1:9001,db2:9001,db3:9001"`, a list, or the options of an `RpcClient`.
  */
 export async function connect(
-  to: string | readonly string[] | DraftyClientOptions,
-  more: Omit<DraftyClientOptions, "servers"> = {},
-): Promise<DraftyStore> {
-  return new DraftyStore(await callsTo(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
+  to: string | readonly string[] | ClientOptions,
+  more: Omit<ClientOptions, "servers"> = {},
+): Promise<Client> {
+  return new Client(await callsTo(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
 }
 
 /** Validates and merges the two arguments of `connect()` or `openKv()`. */
-export function mergeOptions<More extends Omit<DraftyClientOptions, "servers">>(
+export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
   call: string,
-  to: string | readonly string[] | DraftyClientOptions,
+  to: string | readonly string[] | ClientOptions,
   more: More,
   schema: OptionSchema,
-): More & DraftyClientOptions {
+): More & ClientOptions {
   validateOptions(call, more, schema);
   if (typeof to === "string" || isList(to)) return { ...more, servers: addressesIn(to) };
   validateOptions(call, to, schema);
@@ -40,9 +40,9 @@ export function mergeOptions<More extends Omit<DraftyClientOptions, "servers">>(
 }
 
 /** Like `connect()`, for code that builds on the store's calls. */
-export async function callsTo(options: DraftyClientOptions): Promise<StoreCalls> {
+export async function callsTo(options: ClientOptions): Promise<StoreCalls> {
   const platform = options.platform ?? runtimePlatform();
-  const client = new DraftyClient({ ...options, platform });
+  const client = new RpcClient({ ...options, platform });
   try {
     await client.ping();
   } catch (error) {
@@ -52,7 +52,7 @@ export async function callsTo(options: DraftyClientOptions): Promise<StoreCalls>
   return new StoreCalls(client, platform);
 }
 
-function isList(to: readonly string[] | DraftyClientOptions): to is readonly string[] {
+function isList(to: readonly string[] | ClientOptions): to is readonly string[] {
   return Array.isArray(to);
 }
 

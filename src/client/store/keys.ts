@@ -45,12 +45,12 @@ export interface Selector {
   /** What the keys begin with. As in Deno KV, a tuple selects the longer tuples that begin with it, and not itself. */
   readonly prefix?: Key | undefined;
   /** The first key of the range. */
-  readonly from?: Key | undefined;
+  readonly start?: Key | undefined;
   /** The end of the range; this key is not in it. */
-  readonly before?: Key | undefined;
+  readonly end?: Key | undefined;
 }
 
-export const SELECTOR_OPTIONS: OptionSchema<Selector> = { prefix: "any", from: "any", before: "any" };
+export const SELECTOR_OPTIONS: OptionSchema<Selector> = { prefix: "any", start: "any", end: "any" };
 const NOTHING = new Uint8Array();
 
 /**
@@ -94,31 +94,31 @@ export function encodedValue(space: string, value: Value): EncodedValue {
 /** The bounds of a selector in bytes. An empty bound is none. */
 export function boundsOf(space: string, selector: Selector): Pick<Range, "from" | "before"> {
   requireSelector(selector);
-  const { prefix, from, before } = selector;
+  const { prefix, start, end } = selector;
   const bounds = { from: NOTHING as Uint8Array, before: NOTHING as Uint8Array };
   if (prefix !== undefined) {
     const bytes = boundBytes(space, prefix);
     Object.assign(bounds, space === "" ? { from: bytes, before: afterAllWith(bytes) } : prefixRangeOf(bytes));
   }
-  if (from !== undefined) {
-    const bytes = boundBytes(space, from);
+  if (start !== undefined) {
+    const bytes = boundBytes(space, start);
     if (compareBytes(bytes, bounds.from) > 0) bounds.from = bytes;
   }
-  if (before !== undefined) {
-    const bytes = boundBytes(space, before);
+  if (end !== undefined) {
+    const bytes = boundBytes(space, end);
     if (bytes.length === 0) {
-      throw new RequestError("before is empty, and no key comes before that; leave it out");
+      throw new RequestError("end is empty, and no key comes before that; leave it out");
     }
     if (bounds.before.length === 0 || compareBytes(bytes, bounds.before) < 0) bounds.before = bytes;
   }
   return bounds;
 }
 
-/** Where no types are checked, `deleteRange("users/")` or `{ start, end }` would otherwise delete everything. */
+/** Where no types are checked, `deleteRange("users/")` or `{ from, to }` would otherwise delete everything. */
 function requireSelector(selector: Selector): void {
   const kind = kindOf(selector);
   if (kind !== "an object") {
-    throw new RequestError(`a range is ${kind}; give { prefix }, or { from, before }`);
+    throw new RequestError(`a range is ${kind}; give { prefix }, or { start, end }`);
   }
   validateOptions("range selector", selector, SELECTOR_OPTIONS);
 }

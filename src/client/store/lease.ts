@@ -5,7 +5,7 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import { LeaseLostError, RefusedError } from "../errors.ts";
+import { LeaseLostError, RejectedError } from "../errors.ts";
 import { type CallOptions, checkWhole, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
 import { pause } from "./pause.ts";
@@ -58,7 +58,7 @@ export class Lease implements AsyncDisposable {
     // Counted from before the request: the time of the lease begins when the cluster has it, which is before the answer
     // is here.
     const sinceMs = calls.platform.now();
-    const { version, result } = await calls.command("grantLease", { ttlMs }, urgent(options));
+    const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(options));
     if (result.status !== "done") throw refusedBy(result);
     return new Lease(calls, version, ttlMs, sinceMs, isReliedOn);
   }
@@ -90,7 +90,7 @@ export class Lease implements AsyncDisposable {
     if (!this.#over.signal.aborted && !this.isAlive) this.#loseByTime();
   }
 
-  /** Says that somebody relies on the lease from now on. Rejects with a `RefusedError` if it has ended. */
+  /** Says that somebody relies on the lease from now on. Rejects with a `RejectedError` if it has ended. */
   async relyOn(signal: AbortSignal): Promise<void> {
     // At least once: an admin may have revoked the lease, and that command may still be in flight. A read
     // can overtake it, a write cannot.
@@ -103,13 +103,13 @@ export class Lease implements AsyncDisposable {
    * Ends the lease now, and all pairs that were set with it go. If the cluster is unreachable, the lease ends by itself
    * later.
    */
-  end(): Promise<void> {
+  revoke(): Promise<void> {
     return this.#ending ??= this.#end();
   }
 
   /** Ends the lease at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.end();
+    return this.revoke();
   }
 
   async #end(): Promise<void> {
@@ -131,14 +131,14 @@ export class Lease implements AsyncDisposable {
         await this.#renewOnce({ signal, ...(this.#isReliedOn && { timeoutMs: leftMs }) });
       } catch (error) {
         // Another error may be gone at the next renewal. If not, the alarm ends the lease.
-        if (error instanceof RefusedError) this.#lose("the cluster has ended it");
+        if (error instanceof RejectedError) this.#lose("the cluster has ended it");
       }
     }
   }
 
   async #renewOnce(options: CallOptions): Promise<void> {
     const sinceMs = this.#calls.platform.now();
-    const { result } = await this.#calls.command("renewLease", { lease: this.id }, urgent(options));
+    const { result } = await this.#calls.command("renewLease", { lease: this.id }, asUrgent(options));
     if (result.status !== "done") throw refusedBy(result);
     this.#trustedUntilMs = Math.max(this.#trustedUntilMs, sinceMs + this.ttlMs * TRUSTED_PART);
     this.#setAlarm();
@@ -164,6 +164,6 @@ export class Lease implements AsyncDisposable {
 }
 
 /** Behind thousands of this program's other writes, the lease would end before its renewal has left. */
-function urgent(options: CallOptions): CallOptions & { readonly isUrgent: true } {
-  return { ...pickCallOptions(options), isUrgent: true };
+function asUrgent(options: CallOptions): CallOptions & { readonly urgent: true } {
+  return { ...pickCallOptions(options), urgent: true };
 }

@@ -23,7 +23,7 @@ export interface ListOptions extends CallOptions {
    * Whether all entries are as they were at one moment. The list then has a connection of its own, and fails if the
    * node goes away. By default each page shows a moment of its own, and another node can serve the next page.
    */
-  readonly oneMoment?: boolean | undefined;
+  readonly consistent?: boolean | undefined;
 }
 
 const DEFAULT_PAGE_SIZE = 100;
@@ -57,7 +57,7 @@ export class EntryList implements AsyncIterable<Entry> {
 
   /** The entries in their order. The list fetches the next page when the loop needs it. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void> {
-    const { reverse = false, keysOnly = false, limit = 0, oneMoment = false } = this.#options;
+    const { reverse = false, keysOnly = false, limit = 0, consistent = false } = this.#options;
     const range: Range = {
       ...boundsOf(this.#space, this.#selector),
       limit,
@@ -65,7 +65,7 @@ export class EntryList implements AsyncIterable<Entry> {
       select: keysOnly ? "keys" : "pairs",
     };
     this.#version = Infinity;
-    for await (const pairs of oneMoment ? this.#stream(range) : this.#pages(range)) {
+    for await (const pairs of consistent ? this.#stream(range) : this.#pages(range)) {
       for (const pair of pairs) {
         this.#options.signal?.throwIfAborted();
         yield new Entry(pair);

@@ -12,9 +12,9 @@ import { encodeTupleKey, prefixRangeOf } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   ClientError,
-  HistoryGoneError,
+  CompactedError,
   LockBusyError,
-  RefusedError,
+  RejectedError,
   RequestError,
   SessionLostError,
 } from "../errors.ts";
@@ -47,9 +47,9 @@ export interface LockOptions extends LeaseOptions {
 }
 
 /** The holder of a lock. */
-export interface Holder {
+export interface LockHolder {
   /** Greater than the token of every earlier holder. */
-  readonly token: string;
+  readonly fencingToken: string;
   /** What the holder says about itself. */
   readonly value: string;
 }
@@ -62,7 +62,7 @@ export class Lock implements AsyncDisposable {
    * Greater for each new holder. Give the token to whatever the lock protects, and let that refuse a smaller token than
    * it has seen. Nothing else stops a program that has lost the lock and does not know it yet.
    */
-  readonly token: string;
+  readonly fencingToken: string;
   /** Aborted when the lock may be lost, or when the signal of `elect` is. Stop the protected work then. */
   readonly signal: AbortSignal;
   readonly #lease: Lease;
@@ -70,7 +70,7 @@ export class Lock implements AsyncDisposable {
   /** Use `store.lock()`. */
   constructor(name: string, token: string, lease: Lease, signal: AbortSignal = lease.signal) {
     this.name = name;
-    this.token = token;
+    this.fencingToken = token;
     this.signal = signal;
     this.#lease = lease;
   }
@@ -84,7 +84,7 @@ export class Lock implements AsyncDisposable {
 
   /** Releases the lock, so that the next one in the queue gets it. */
   release(): Promise<void> {
-    return this.#lease.end();
+    return this.#lease.revoke();
   }
 
   /** Releases the lock at the end of an `await using` block. */
@@ -147,10 +147,10 @@ export class Locks {
   }
 
   /** Who holds the lock now; undefined if nobody does. */
-  async holder(name: string, options?: CallOptions): Promise<Holder | undefined> {
+  async holder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
     const { pairs: [first] } = await this.#queue(queueOf(name), {}, options);
     if (first === undefined) return undefined;
-    return { token: versionstampOf(first.version), value: new TextDecoder().decode(first.value) };
+    return { fencingToken: versionstampOf(first.version), value: new TextDecoder().decode(first.value) };
   }
 
   async #win(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<Turn> {
@@ -209,7 +209,7 @@ export class Locks {
   /** Gives up a place in the queue. If that takes long, it goes on without the caller, whose time is up. */
   async #leave(lease: Lease): Promise<void> {
     const gone = new AbortController();
-    void lease.end().then(() => gone.abort());
+    void lease.revoke().then(() => gone.abort());
     await pause(this.#calls.platform, LEAVE_MS, gone.signal);
   }
 
@@ -237,7 +237,7 @@ export class Locks {
       }
     } catch (error) {
       // The changes are no longer kept, so something may have happened. The queue itself shows it.
-      if (!(error instanceof HistoryGoneError)) throw error;
+      if (!(error instanceof CompactedError)) throw error;
     }
   }
 
@@ -294,7 +294,7 @@ function mayPass(error: unknown): boolean {
 
 /** Whether an error says that the lease has ended. */
 function isOver(error: unknown): boolean {
-  return error instanceof RefusedError && error.refusal === "noSuchLease";
+  return error instanceof RejectedError && error.reason === "noSuchLease";
 }
 
 /** The prefix of all keys in a queue. */

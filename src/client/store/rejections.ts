@@ -4,7 +4,7 @@
  * @module
  */
 import type { AtomicResult } from "../../../packraft/mod.ts";
-import { RefusedError } from "../errors.ts";
+import { RejectedError } from "../errors.ts";
 
 const REFUSALS: Readonly<Record<AtomicResult["refusal"], string>> = {
   none: "the store refused it",
@@ -23,6 +23,6 @@ const REFUSALS: Readonly<Record<AtomicResult["refusal"], string>> = {
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
 };
 
-export function refusedBy({ refusal, mutation }: AtomicResult): RefusedError {
-  return new RefusedError(`${REFUSALS[refusal]} (mutation ${mutation + 1}); nothing was written`, refusal);
+export function refusedBy({ refusal, mutation }: AtomicResult): RejectedError {
+  return new RejectedError(`${REFUSALS[refusal]} (mutation ${mutation + 1}); nothing was written`, refusal);
 }

@@ -4,11 +4,11 @@
  * @module
  */
 import { DEFAULT_DATABASE, type SpaceReport, versionstampOf } from "../../../packraft/mod.ts";
-import type { DraftyClient } from "../client.ts";
-import { BadAnswerError, ClientError, OutcomeUnknownError, RequestError } from "../errors.ts";
+import type { RpcClient } from "../client.ts";
+import { ClientError, OutcomeUnknownError, ProtocolError, RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, kindOf, pickCallOptions } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
-import { AtomicOperation, type Lifetime, LIFETIME_OPTIONS } from "./atomic_operation.ts";
+import { AtomicOperation, type ExpiryOptions, LIFETIME_OPTIONS } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import {
@@ -25,20 +25,20 @@ import {
 } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
-import { type Holder, type Lock, LOCK_SPACE, type LockOptions, Locks } from "./lock.ts";
+import { type Lock, LOCK_SPACE, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { refusedBy } from "./rejections.ts";
-import { afterVersionOf, ChangeWatch, NewsWalk, type WatchOptions } from "./watch.ts";
+import { afterVersionOf, NewsWalk, Watcher, type WatchOptions } from "./watch.ts";
 
-const PUT_OPTIONS: OptionSchema<Lifetime & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };
+const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
   reverse: "boolean",
   keysOnly: "boolean",
   pageSize: "any",
-  oneMoment: "boolean",
+  consistent: "boolean",
   ...CALL_OPTIONS,
 };
-const WATCHED_OPTIONS: OptionSchema<Watched> = { keys: "any", ...SELECTOR_OPTIONS };
+const WATCHED_OPTIONS: OptionSchema<WatchSelector> = { keys: "any", ...SELECTOR_OPTIONS };
 const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
   after: "string",
   signal: "AbortSignal",
@@ -48,7 +48,7 @@ const LEASE_OPTIONS: OptionSchema<LeaseOptions> = { ttlMs: "any", ...CALL_OPTION
 const LOCK_OPTIONS: OptionSchema<LockOptions> = { value: "string", ...LEASE_OPTIONS };
 
 /** Several ranges as they were at one moment. */
-export interface Snapshot {
+export interface RangesResult {
   /** The version of the store at that moment. A watch after it misses nothing. */
   readonly version: string;
   /** The entries of each range. The ranges are in the order of the selectors. */
@@ -56,7 +56,7 @@ export interface Snapshot {
 }
 
 /** What to watch: single keys, a range, or both. An empty object watches all keys. */
-export interface Watched extends Selector {
+export interface WatchSelector extends Selector {
   /** Single keys. */
   readonly keys?: readonly Key[] | undefined;
 }
@@ -73,31 +73,31 @@ export interface Watched extends Selector {
  * console.log((await client.get("colour"))?.text);
  * ```
  */
-export class DraftyStore implements AsyncDisposable {
+export class Client implements AsyncDisposable {
   /** The space of the keys: "" for plain keys, else the name of a database of tuple keys. */
-  readonly space: string;
+  readonly databaseName: string;
   readonly #calls: StoreCalls;
 
   /** Use `connect()`. */
   constructor(calls: StoreCalls, space = "") {
     this.#calls = calls;
-    this.space = space;
+    this.databaseName = space;
   }
 
   /**
    * The client that this store uses. It has what does not concern keys: members, status, commands of other state
    * machines.
    */
-  get cluster(): DraftyClient {
+  get cluster(): RpcClient {
     return this.#calls.client;
   }
 
   /**
    * The database of this name in the same cluster. Its keys are tuples; `openKv` and `Deno.openKv` see the same data.
    */
-  database(name: string = DEFAULT_DATABASE, options?: never): DraftyStore {
+  database(name: string = DEFAULT_DATABASE, options?: never): Client {
     validateOptions("database()", options, {});
-    return new DraftyStore(this.#calls, checkedDatabase(name));
+    return new Client(this.#calls, checkedDatabase(name));
   }
 
   /** The databases that exist. */
@@ -127,20 +127,24 @@ export class DraftyStore implements AsyncDisposable {
    */
   async get(key: Key, options?: CallOptions): Promise<Entry | undefined> {
     validateOptions("get()", options, CALL_OPTIONS);
-    const bytes = keyBytes(this.space, key);
+    const bytes = keyBytes(this.databaseName, key);
     const range = { from: bytes, before: nextKey(bytes), limit: 1, reverse: false, select: "pairs" } as const;
-    const { ranges } = await this.#calls.read({ space: this.space, ranges: [range] }, options);
+    const { ranges } = await this.#calls.read({ space: this.databaseName, ranges: [range] }, options);
     const pair = ranges[0]?.pairs[0];
     return pair && new Entry(pair);
   }
 
   /** Sets a key, whatever its value was. To check the old value first, use `atomic()`. */
-  async put(key: Key, value: Value, options?: Lifetime & CallOptions): Promise<{ readonly version: string }> {
+  async put(
+    key: Key,
+    value: Value,
+    options?: ExpiryOptions & CallOptions,
+  ): Promise<{ readonly version: string }> {
     validateOptions("put()", options, PUT_OPTIONS);
     const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
       options?.lease === undefined;
-    const { value: bytes, encoding } = encodedValue(this.space, value);
-    if (isPlain && this.space === "" && encoding === "bytes") {
+    const { value: bytes, encoding } = encodedValue(this.databaseName, value);
+    if (isPlain && this.databaseName === "" && encoding === "bytes") {
       const { index } = await this.cluster.put(keyBytes("", key), bytes, options && pickCallOptions(options));
       return { version: versionstampOf(index) };
     }
@@ -161,7 +165,7 @@ export class DraftyStore implements AsyncDisposable {
    */
   async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
-    const range = { space: this.space, ...boundsToDelete(this.space, selector) };
+    const range = { space: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
     let count = 0;
     try {
       for (;;) {
@@ -181,30 +185,35 @@ export class DraftyStore implements AsyncDisposable {
   /** Begins an atomic operation: checks and writes of which all are done, or none. */
   atomic(options?: never): AtomicOperation {
     validateOptions("atomic()", options, {});
-    return new AtomicOperation(this.#calls, this.space);
+    return new AtomicOperation(this.#calls, this.databaseName);
   }
 
   /** The entries of a range, in the order of their keys' bytes: walk them with `for await`. */
   list(selector: Selector = {}, options: ListOptions = {}): EntryList {
     validateOptions("list()", options, LIST_OPTIONS);
-    return new EntryList(this.#calls, this.space, selector, options);
+    return new EntryList(this.#calls, this.databaseName, selector, options);
   }
 
   /** The number of entries in a range. */
   async count(selector: Selector = {}, options?: CallOptions): Promise<number> {
     validateOptions("count()", options, CALL_OPTIONS);
-    const range = { ...boundsOf(this.space, selector), limit: 0, reverse: false, select: "count" } as const;
-    const { ranges } = await this.#calls.read({ space: this.space, ranges: [range] }, options);
+    const range = {
+      ...boundsOf(this.databaseName, selector),
+      limit: 0,
+      reverse: false,
+      select: "count",
+    } as const;
+    const { ranges } = await this.#calls.read({ space: this.databaseName, ranges: [range] }, options);
     return ranges[0]?.count ?? 0;
   }
 
   /** Reads up to ten ranges as they are at one moment. Memory holds all their entries. */
-  async snapshot(selectors: readonly Selector[], options?: CallOptions): Promise<Snapshot> {
-    validateOptions("snapshot()", options, CALL_OPTIONS);
+  async getRanges(selectors: readonly Selector[], options?: CallOptions): Promise<RangesResult> {
+    validateOptions("getRanges()", options, CALL_OPTIONS);
     const ranges = selectors.map((selector) => {
-      return { ...boundsOf(this.space, selector), limit: 0, reverse: false, select: "pairs" } as const;
+      return { ...boundsOf(this.databaseName, selector), limit: 0, reverse: false, select: "pairs" } as const;
     });
-    const read = await this.#calls.read({ space: this.space, ranges }, options);
+    const read = await this.#calls.read({ space: this.databaseName, ranges }, options);
     return {
       version: versionstampOf(read.version),
       ranges: read.ranges.map(({ pairs }) => pairs.map((pair) => new Entry(pair))),
@@ -213,12 +222,12 @@ export class DraftyStore implements AsyncDisposable {
 
   /**
    * Every change after a version, or from this call on. The changes come in order and each comes
-   * once, even when nodes fail. Fails with a `HistoryGoneError` if the nodes no longer keep the next change.
+   * once, even when nodes fail. Fails with a `CompactedError` if the nodes no longer keep the next change.
    */
-  watch(watched: Watched = {}, options: WatchOptions = {}): ChangeWatch {
+  watch(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher {
     const kind = kindOf(watched);
     if (kind !== "an object") {
-      throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { from, before }`);
+      throw new RequestError(`what to watch is ${kind}; give { keys }, { prefix }, or { start, end }`);
     }
     validateOptions("watch()", watched, WATCHED_OPTIONS);
     validateOptions("watch()", options, WATCH_OPTIONS);
@@ -233,12 +242,12 @@ export class DraftyStore implements AsyncDisposable {
       throw new RequestError("keys is empty; give some, or leave it out to watch all");
     }
     const watch = {
-      space: this.space,
-      keys: keys.map((key) => keyBytes(this.space, key)),
-      ranges: isRange ? [boundsOf(this.space, selector)] : [],
+      space: this.databaseName,
+      keys: keys.map((key) => keyBytes(this.databaseName, key)),
+      ranges: isRange ? [boundsOf(this.databaseName, selector)] : [],
       afterVersion: afterVersionOf(after),
     };
-    return new ChangeWatch(new NewsWalk(this.#calls, watch, signal, onStatus));
+    return new Watcher(new NewsWalk(this.#calls, watch, signal, onStatus));
   }
 
   /**
@@ -270,8 +279,8 @@ export class DraftyStore implements AsyncDisposable {
   }
 
   /** Who holds the lock of this name, or leads by it; undefined if nobody does. */
-  async holder(name: string, options?: CallOptions): Promise<Holder | undefined> {
-    validateOptions("holder()", options, CALL_OPTIONS);
+  async lockHolder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
+    validateOptions("lockHolder()", options, CALL_OPTIONS);
     return await this.#locks.holder(name, options);
   }
 
@@ -280,7 +289,7 @@ export class DraftyStore implements AsyncDisposable {
    * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
    */
   async close(): Promise<void> {
-    if (this.space === "") await this.#calls.close();
+    if (this.databaseName === "") await this.#calls.close();
   }
 
   /** Closes the client at the end of an `await using` block. */
@@ -294,7 +303,7 @@ export class DraftyStore implements AsyncDisposable {
 
   async #done(operation: AtomicOperation, options?: CallOptions): Promise<{ readonly version: string }> {
     const committed = await operation.commit(pickCallOptions(options));
-    if (!committed.ok) throw new BadAnswerError("the node says that a check failed, but the write had none");
+    if (!committed.ok) throw new ProtocolError("the node says that a check failed, but the write had none");
     return { version: committed.version };
   }
 }

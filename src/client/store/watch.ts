@@ -6,13 +6,19 @@
  */
 import { type Encoding, type News, versionOf, versionstampOf, type Watch } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { ClientError, HistoryGoneError, NotNowError, RequestError, TooSlowError } from "../errors.ts";
+import {
+  ClientError,
+  CompactedError,
+  FailedPreconditionError,
+  RequestError,
+  SlowConsumerError,
+} from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { StoreCalls } from "./calls.ts";
 import { backOff, Reconnector } from "./reconnector.ts";
 
 /** A change of a key. */
-export interface Change {
+export interface WatchEvent {
   /** "expired" means that the time of the pair was up, or that its lease ended. */
   readonly kind: "set" | "deleted" | "expired";
   /** The bytes of the key. */
@@ -178,7 +184,7 @@ export class NewsWalk {
     } catch (error) {
       if (signal?.aborted) return false;
       // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
-      report(isRetryable(error) && !(error instanceof NotNowError) ? "unavailable" : "responded");
+      report(isRetryable(error) && !(error instanceof FailedPreconditionError) ? "unavailable" : "responded");
       this.#handleError(error);
     } finally {
       report("cancelled");
@@ -200,7 +206,7 @@ export class NewsWalk {
   /** One node may have started with an empty history lately, while others still have theirs. */
   #forgotten(goneUpTo: number): void {
     this.#forgetful++;
-    if (this.#forgetful > this.#calls.serverCount) throw new HistoryGoneError(versionstampOf(goneUpTo));
+    if (this.#forgetful > this.#calls.serverCount) throw new CompactedError(versionstampOf(goneUpTo));
   }
 
   /** The news of one node, for as long as it answers and keeps up with the others. */
@@ -244,18 +250,18 @@ export class NewsWalk {
   async #requireReached(signal: AbortSignal | undefined): Promise<void> {
     const present = await this.#calls.version({ signal });
     if (present >= this.#version) return;
-    throw new HistoryGoneError(versionstampOf(this.#version), versionstampOf(present));
+    throw new CompactedError(versionstampOf(this.#version), versionstampOf(present));
   }
 }
 
 /** Whether waiting or switching nodes can cure an error. Any other error, including an unknown one, ends a watch. */
 export function isRetryable(error: unknown): error is ClientError {
-  return error instanceof TooSlowError ||
+  return error instanceof SlowConsumerError ||
     (error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine"));
 }
 
 /** A stream of changes for `for await`. It subscribes when it is created, so iterate it or close it. */
-export class ChangeWatch implements AsyncIterable<Change>, Disposable {
+export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
   /**
    * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From then on the
    * watch is certain to see the writes of other clients too.
@@ -265,7 +271,7 @@ export class ChangeWatch implements AsyncIterable<Change>, Disposable {
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
   /** Changes that no iterator has taken yet, in reverse order. */
-  #buffered: Change[] = [];
+  #buffered: WatchEvent[] = [];
   /** Thrown by the next iterator that needs a change. */
   #failure: { readonly error: unknown } | undefined;
   /** Shared by all iterators, so that each change is delivered once. */
@@ -309,7 +315,7 @@ export class ChangeWatch implements AsyncIterable<Change>, Disposable {
    *
    * `return()` takes effect immediately, even while a `next()` is pending. The last iterator to finish unsubscribes.
    */
-  [Symbol.asyncIterator](): AsyncGenerator<Change, void> {
+  [Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void> {
     const iterator: { wake?: () => void } = {};
     this.#iterators.add(iterator);
     const finish = () => {
@@ -331,7 +337,7 @@ export class ChangeWatch implements AsyncIterable<Change>, Disposable {
     this.close();
   }
 
-  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<Change, void> {
+  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<WatchEvent, void> {
     try {
       while (this.#iterators.has(iterator) && !this.#isClosed && !this.#news.isOver) {
         const change = this.#buffered.pop();

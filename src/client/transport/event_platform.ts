@@ -3,7 +3,7 @@
  *
  * Nothing inside the client waits, as nothing in a node does. So the order of the calls decides all that happens, and
  * the simulator can run the client in the same loop as the nodes. Promises exist at the two edges only: here, and in
- * the methods of `DraftyClient`.
+ * the methods of `RpcClient`.
  *
  * @module
  */

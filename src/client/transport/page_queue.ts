@@ -6,7 +6,7 @@
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
-import { TooSlowError } from "../errors.ts";
+import { SlowConsumerError } from "../errors.ts";
 
 /** One page of an answer. */
 export type Page = ClientResponseOf<"DataResponse" | "QueryResponse" | "SubscribeResponse">;
@@ -73,7 +73,7 @@ export class PageQueue {
     if (this.#pages.length >= this.#maxPages) {
       const message = `the subscription has ended: ${this.#maxPages} responses wait for its loop; ` +
         "take them faster, or subscribe again from where the loop has got to";
-      this.end({ error: new TooSlowError(message) });
+      this.end({ error: new SlowConsumerError(message) });
       return this.cancel?.();
     }
     this.#pages.push(page);

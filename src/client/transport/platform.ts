@@ -37,7 +37,7 @@ export interface TlsOptions {
    * Whether to connect without TLS to servers that do not use it. That is for the time in which a cluster changes over:
    * whoever controls the network can then read all, tokens too.
    */
-  readonly isOptional?: boolean | undefined;
+  readonly optional?: boolean | undefined;
 }
 
 /** What a client demands of a server with TLS. */

@@ -48,17 +48,17 @@ export function tlsPlatform(
     try {
       return await platform.connect(address, signal, check);
     } catch (error) {
-      if (tls.isOptional !== true || !(error instanceof HandshakeError)) throw error;
+      if (tls.optional !== true || !(error instanceof HandshakeError)) throw error;
       return await platform.connect(address, signal);
     }
   });
   // An attacker can force optional TLS back to cleartext.
-  return { ...secured, encrypted: tls.isOptional !== true };
+  return { ...secured, encrypted: tls.optional !== true };
 }
 
 export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
-  validateOptions("tls", tls, { ca: "any", cert: "any", key: "any", isOptional: "boolean" });
+  validateOptions("tls", tls, { ca: "any", cert: "any", key: "any", optional: "boolean" });
   for (const [name, text] of Object.entries({ ca: tls.ca, cert: tls.cert, key: tls.key })) {
     if (text === undefined && name !== "ca") continue;
     if (typeof text === "string" && text.includes("-----BEGIN ")) continue;

@@ -8,8 +8,8 @@ import type { ClientResponseOf, Configuration, Member } from "../../../packraft/
 import {
   ClientError,
   type ClientPlatform,
-  DraftyClient,
   nameOf,
+  RpcClient,
   type ServerAddress,
   UnauthenticatedError,
 } from "../../client/mod.ts";
@@ -80,8 +80,8 @@ export async function clusterReports(
   const areLagging = first.some(hasLaggards);
   if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
   // The wait for silent nodes has made the other reports old, and an election may have happened since.
-  const isStale = answered.length > 0 && answered.length < answers.length;
-  const isAskedAgain = areLagging || isStale;
+  const stale = answered.length > 0 && answered.length < answers.length;
+  const isAskedAgain = areLagging || stale;
   const latest = isAskedAgain ? await askAll(answered, asking) : answers;
   const reports = reportsOf(latest);
   const refusal = answers.find(({ error }) => error instanceof UnauthenticatedError)?.error;
@@ -110,7 +110,7 @@ export async function fetchReport(
   { address }: Target,
   asking: Asking,
 ): Promise<{ readonly report?: NodeReport; readonly error?: ClientError }> {
-  using client = new DraftyClient({ ...asking, servers: [address], isOneShot: true });
+  using client = new RpcClient({ ...asking, servers: [address], oneShot: true });
   try {
     return { report: await client.explain() };
   } catch (error) {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ClientResponseOf, Configuration, WriteObstacle } from "../../../packraft/mod.ts";
-import { ClientError, DraftyClient, type ServerAddress, UnauthenticatedError } from "../../client/mod.ts";
+import { ClientError, RpcClient, type ServerAddress, UnauthenticatedError } from "../../client/mod.ts";
 import {
   type Asking,
   type ClusterReports,
@@ -101,7 +101,7 @@ function areStrangers(a: NodeReport, b: NodeReport): boolean {
 
 /** Undefined if the node does not answer in time. */
 async function hostReportOf(address: ServerAddress, asking: Asking): Promise<HostReport | undefined> {
-  using client = new DraftyClient({ ...asking, servers: [address], isOneShot: true });
+  using client = new RpcClient({ ...asking, servers: [address], oneShot: true });
   try {
     return await client.status();
   } catch (error) {

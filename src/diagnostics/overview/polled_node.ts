@@ -4,12 +4,7 @@
  * @module
  */
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
-import {
-  ClientError,
-  type ClientPlatform,
-  DraftyClient,
-  type DraftyClientOptions,
-} from "../../client/mod.ts";
+import { ClientError, type ClientOptions, type ClientPlatform, RpcClient } from "../../client/mod.ts";
 import type { NodeReport, Target } from "../explain/cluster_reports.ts";
 import { findRejection, type Rejection, type Silence, silenceAt } from "../explain/unreachable_reason.ts";
 
@@ -21,7 +16,7 @@ export interface NodeAnswer {
 }
 
 /** How nodes are asked: as whom, and by which means. */
-export type AskingOptions = Pick<DraftyClientOptions, "token" | "insecure"> & {
+export type AskingOptions = Pick<ClientOptions, "token" | "insecure"> & {
   readonly platform: ClientPlatform;
 };
 
@@ -30,7 +25,7 @@ const LIMIT_MS = 1_000;
 
 export class AskedNode {
   readonly target: Target;
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #platform: ClientPlatform;
   #question: Promise<void> | undefined;
   #answer: NodeAnswer | undefined;
@@ -41,7 +36,7 @@ export class AskedNode {
   constructor(target: Target, { platform, token, insecure }: AskingOptions) {
     this.target = target;
     this.#platform = platform;
-    this.#client = new DraftyClient({
+    this.#client = new RpcClient({
       platform,
       token,
       insecure,

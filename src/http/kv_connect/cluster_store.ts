@@ -10,10 +10,10 @@ import { type Atomic, MAX_RANGES, type Read } from "../../../packraft/mod.ts";
 import {
   ClientError,
   type ClientPlatform,
-  DraftyClient,
+  FailedPreconditionError,
   ForbiddenError,
-  NotNowError,
   RequestError,
+  RpcClient,
   type ServerAddress,
   UnauthenticatedError,
 } from "../../client/mod.ts";
@@ -114,7 +114,9 @@ export class ClusterStore implements ConnectStore {
       }
     } catch (error) {
       // That is the node's word for too many subscriptions.
-      throw error instanceof NotNowError ? new Refusal("overloaded", error.message) : failureOf(error);
+      throw error instanceof FailedPreconditionError
+        ? new Refusal("overloaded", error.message)
+        : failureOf(error);
     } finally {
       connection.count--;
       if (isFurther && connection.count === 0) this.#further.count--;
@@ -162,7 +164,7 @@ export class ClusterStore implements ConnectStore {
       token: this.#token,
       insecure: true, // the node's configuration decides whether traffic between members uses TLS
     };
-    return new StoreCalls(new DraftyClient({ ...options, ...more }), this.#platform);
+    return new StoreCalls(new RpcClient({ ...options, ...more }), this.#platform);
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type DraftyClient, nameOf } from "../../client/mod.ts";
+import { nameOf, type RpcClient } from "../../client/mod.ts";
 import type { Route, Visit } from "../mod.ts";
 import { BadQuestion, clientFor, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";
 
@@ -12,7 +12,7 @@ const MAX_BYTES = 4_096;
 type Wish = Readonly<Record<string, unknown>>;
 
 export function actionRoutes(way: Way): readonly Route[] {
-  const action = (name: string, act: (client: DraftyClient, wish: Wish, visit: Visit) => Promise<string>) =>
+  const action = (name: string, act: (client: RpcClient, wish: Wish, visit: Visit) => Promise<string>) =>
     routeFor(way, { path: `/page/${name}`, method: "POST", audience: "admin" }, async (client, visit) => {
       return { done: await act(client, await wishOf(visit, way), visit) };
     });

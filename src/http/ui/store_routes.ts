@@ -5,7 +5,7 @@
  */
 import { versionstampOf } from "../../../packraft/mod.ts";
 import type { Scope } from "../../auth/mod.ts";
-import { type DraftyClient, DraftyStore, type Selector, StoreCalls } from "../../client/mod.ts";
+import { Client, type RpcClient, type Selector, StoreCalls } from "../../client/mod.ts";
 import { tupleIn } from "../../encodings/mod.ts";
 import { textOf } from "../../diagnostics/explain/json.ts";
 import { fewAtOnce, Refusal, type Route, type Visit } from "../mod.ts";
@@ -29,7 +29,7 @@ type Answer = (calls: StoreCalls, query: URLSearchParams, visit: Visit) => Promi
 
 export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
   const get = (path: string, answer: Answer) =>
-    routeFor(way, { path, method: "GET", audience: "read" }, (client: DraftyClient, visit) => {
+    routeFor(way, { path, method: "GET", audience: "read" }, (client: RpcClient, visit) => {
       const url = URL.parse(visit.request.url);
       if (url === null) throw new BadQuestion("malformed request URL or Host header");
       return answer(new StoreCalls(client, way.platform), url.searchParams, visit);
@@ -46,7 +46,7 @@ export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
       const selector = selectorOf(space, query.get("prefix") ?? "", query.get("from") ?? "");
       const deadlineMs = way.platform.now() + TIMEOUT_MS;
       return lists.run(1, () => {
-        if (way.platform.now() < deadlineMs) return pairsIn(new DraftyStore(calls, space), selector);
+        if (way.platform.now() < deadlineMs) return pairsIn(new Client(calls, space), selector);
         throw new Refusal("notDone", `waited ${TIMEOUT_MS / 1_000} s behind other lists; try again`);
       });
     }),
@@ -56,7 +56,7 @@ export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
       const space = query.get("database") ?? "";
       const selector = selectorOf(space, query.get("prefix") ?? "", "");
       const after = query.get("after") || versionstampOf(await calls.version());
-      return await changesIn(new DraftyStore(calls, space), selector, after, way);
+      return await changesIn(new Client(calls, space), selector, after, way);
     }),
   ];
   return [...fewAtOnce(MAX_VISITS, looking), ...fewAtOnce(MAX_VISITS, watching)];
@@ -69,17 +69,17 @@ function shownScope({ space, prefix }: Scope) {
 }
 
 /** One page of pairs, and the key with which the next begins. Only what is shown of an entry is kept. */
-async function pairsIn(store: DraftyStore, selector: Selector) {
+async function pairsIn(store: Client, selector: Selector) {
   const pairs: ShownPair[] = [];
   for await (const entry of store.list(selector, { limit: PAGE_SIZE + 1, pageSize: ENTRIES_AT_ONCE })) {
     if (pairs.length === PAGE_SIZE) return { pairs, next: entry.key.toHex() };
-    pairs.push(shownPair(store.space, entry));
+    pairs.push(shownPair(store.databaseName, entry));
   }
   return { pairs, next: "" };
 }
 
 /** The next changes after a version. The page asks again from where they end, or from then on if there were too many. */
-async function changesIn(store: DraftyStore, selector: Selector, after: string, { platform }: Way) {
+async function changesIn(store: Client, selector: Selector, after: string, { platform }: Way) {
   const over = new AbortController();
   let cancel = platform.after(PATIENCE_MS, () => over.abort());
   const changes: { kind: string; key: string; value: string }[] = [];
@@ -90,7 +90,7 @@ async function changesIn(store: DraftyStore, selector: Selector, after: string, 
       cancel = platform.after(GATHER_MS, () => over.abort());
     }
     const value = change.kind === "set" ? shownValue(change) : "";
-    changes.push({ kind: change.kind, key: shownKey(store.space, change.key), value });
+    changes.push({ kind: change.kind, key: shownKey(store.databaseName, change.key), value });
     last = change.version;
     if (changes.length === MAX_CHANGES) break;
   }
@@ -100,7 +100,7 @@ async function changesIn(store: DraftyStore, selector: Selector, after: string, 
 
 /** @param from the bytes of the first key, as hex digits */
 function selectorOf(space: string, prefix: string, from: string): Selector {
-  const start = from === "" ? {} : { from: bytesOf(from) };
+  const start = from === "" ? {} : { start: bytesOf(from) };
   if (prefix === "") return start;
   return { prefix: space === "" ? prefix : tupleOf(prefix), ...start };
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { bearerTokenIn, type Identity } from "../../auth/mod.ts";
-import { ClientError, type ClientPlatform, DraftyClient, type ServerAddress } from "../../client/mod.ts";
+import { ClientError, type ClientPlatform, RpcClient, type ServerAddress } from "../../client/mod.ts";
 import { type AnswerCounter, type Audience, Refusal, type Route, sentence, type Visit } from "../mod.ts";
 
 const DASHBOARD_HEADER = "x-drafty-page";
@@ -23,9 +23,9 @@ export interface Way {
 }
 
 /** A client for one visit. */
-export function clientFor({ request }: Visit, { self, platform }: Way, server = self): DraftyClient {
+export function clientFor({ request }: Visit, { self, platform }: Way, server = self): RpcClient {
   const token = bearerTokenIn(request.headers.get("authorization"));
-  return new DraftyClient({
+  return new RpcClient({
     servers: [server],
     timeoutMs: TIMEOUT_MS,
     readFrom: "any",
@@ -38,7 +38,7 @@ export function clientFor({ request }: Visit, { self, platform }: Way, server = 
 /** Who a visitor is; undefined if nobody knows. */
 export type Identify = (visit: Visit) => Identity | undefined;
 
-type Answer = (client: DraftyClient, visit: Visit) => Promise<unknown>;
+type Answer = (client: RpcClient, visit: Visit) => Promise<unknown>;
 
 /** A route that asks the node for a visitor, and answers with JSON. */
 export function routeFor(
@@ -80,7 +80,7 @@ const STATUSES: Readonly<Record<string, number>> = {
   unauthenticated: 401,
   forbidden: 403,
   badRequest: 400,
-  notNow: 409,
+  failedPrecondition: 409,
 };
 
 /** The page asked for something impossible. */

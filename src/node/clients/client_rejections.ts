@@ -15,7 +15,7 @@ export function clusterRefusalOf(wanted: Cluster, own: Cluster): ClientResponse 
   if (isSameCluster({ clusterId, ...withoutEmpty(wanted) }, own)) return undefined;
   const message = `this node belongs to ${nameOfCluster(own)}, and ${nameOfCluster(wanted)} is asked for: ` +
     "correct the client's configuration, or start a program anew that has held on to what was here before";
-  return refused("otherCluster", message);
+  return refused("clusterMismatch", message);
 }
 
 /** The requests that are about a node itself, and not about its cluster. */
@@ -60,7 +60,7 @@ export function notAllowed({ code, message }: AccessRefusal, stream: ByteStream)
 /** `count` is how many the connection has, if it is at its own limit. Else all connections together have too much. */
 export function tooManySubscriptions(count: number | undefined): ClientResponse {
   return refused(
-    "notNow",
+    "failedPrecondition",
     count === undefined
       ? "the subscriptions of all clients take as much memory as this node has for them (limits.memory_bytes); " +
         "ask another node"

@@ -39,7 +39,7 @@ const OPTIONS = {
   },
   join: {
     isRight: (client) => client === undefined || "members" in Object(client),
-    wanted: "a DraftyClient",
+    wanted: "an RpcClient",
   },
   log: {
     isRight: (log) => log === undefined || typeof log === "function",

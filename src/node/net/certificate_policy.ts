@@ -41,7 +41,7 @@ export function encryptionProblemOf(
   { proof, isOwnProcess = false }: Pick<ByteStream, "proof" | "isOwnProcess">,
   { tls }: Trust,
 ): string | undefined {
-  const isRefused = proof === undefined && !isOwnProcess && tls !== undefined && !tls.isOptional;
+  const isRefused = proof === undefined && !isOwnProcess && tls !== undefined && !tls.optional;
   return isRefused ? "it does not use TLS, which this cluster demands" : undefined;
 }
 

@@ -38,7 +38,7 @@ export function handleChangeMembers(state: ServerState, token: number, change: M
   if (problem !== undefined) return state.outbox.refuse({ token, reason: "badRequest", ...problem });
   const tooFew = whyTooFew(state, role, change);
   if (tooFew !== undefined) {
-    return state.outbox.refuse({ token, reason: "notNow", code: "noMajority", detail: tooFew });
+    return state.outbox.refuse({ token, reason: "failedPrecondition", code: "noMajority", detail: tooFew });
   }
   appendMembers(state, role, changed(members, change, state.log.lastIndex + 1), {
     hasAddresses: hasAddresses || change.kind !== "deregister",

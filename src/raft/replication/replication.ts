@@ -41,7 +41,7 @@ export function handlePropose(state: ServerState, proposals: readonly Proposal[]
     if (state.log.lastIndex > LAST_NUMBER - (count ?? 1)) {
       const detail =
         "the log has come to the last entry that there is: read the data, and write it into a new cluster";
-      state.outbox.refuse({ token, reason: "notNow", code: "logAtEnd", detail });
+      state.outbox.refuse({ token, reason: "failedPrecondition", code: "logAtEnd", detail });
       continue;
     }
     const index = state.log.lastIndex + 1;

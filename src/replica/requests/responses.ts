@@ -147,8 +147,8 @@ export function refusalOf(
       return error("badRequest", "notDone", 0, detail, code);
     case "busy":
       return error("busy", "notDone", RETRY_AFTER_MS * 5, detail, code);
-    case "notNow":
-      return error("notNow", mayYetHappen === true ? "unknown" : "notDone", 0, detail, code);
+    case "failedPrecondition":
+      return error("failedPrecondition", mayYetHappen === true ? "unknown" : "notDone", 0, detail, code);
   }
 }
 
@@ -249,7 +249,7 @@ export function needsHigherLevel(
   const whom = nodeList(older);
   const message =
     `not every member knows this command yet: start ${whom} with ${program} ${neededVersion} or later`;
-  return error("notNow", "notDone", 0, message, "levelTooLow");
+  return error("failedPrecondition", "notDone", 0, message, "levelTooLow");
 }
 
 /** The leader cannot tell a command of a later version from a broken one, and cannot name that version. */
@@ -293,7 +293,7 @@ export function cannotWrite(obstacle: WriteObstacle): ClientResponse | undefined
 /** A snapshot of no entries would stand for nothing. */
 export function nothingYet(): ClientResponse {
   return error(
-    "notNow",
+    "failedPrecondition",
     "notDone",
     0,
     "nothing has been written yet: there is nothing to take a snapshot of",
@@ -308,7 +308,7 @@ export function snapshotFailed(reason: string): ClientResponse {
 /** Only the program that runs the node can open a console. */
 export function noConsole(): ClientResponse {
   return error(
-    "notNow",
+    "failedPrecondition",
     "notDone",
     0,
     "this node has no open console",
@@ -322,7 +322,7 @@ export function notUnderstood(detail: string): ClientResponse {
 
 export function notFromHere(): ClientResponse {
   return error(
-    "notNow",
+    "failedPrecondition",
     "notDone",
     0,
     "the console is for those who are on the node's own machine; log in there",

@@ -121,7 +121,7 @@ export class Operator {
     const isMove = wish.request.type === "ChangeMembersRequest" && wish.request.change === "move";
     const isFinal = response !== "refused" &&
       (response.type !== "ErrorResponse" || response.code === "badRequest" ||
-        (response.code === "notNow" && !isMove));
+        (response.code === "failedPrecondition" && !isMove));
     if (isFinal) return this.#end(wish, response);
     const attempt = ++wish.attempt;
     this.#world.queue.after(PAUSE_MS * (0.5 + this.#random.next()), () => {

@@ -32,14 +32,14 @@ export const TRANSFER_SCENARIOS = [
     const deaf = c.drop((message) => message.type === "TimeoutNowRequest");
     const term = c.term(1);
     const answer = c.members.transfer(2);
-    c.expect("it failed", answer.type === "ErrorResponse" && answer.code === "notNow", answer);
+    c.expect("it failed", answer.type === "ErrorResponse" && answer.code === "failedPrecondition", answer);
     c.put("x", "1", { at: 1 });
     c.expectSame("leader and term", [c.leader, c.term(1)], [1, term]);
     deaf.end();
     c.crash(2);
     c.advance(1_000);
     const dead = c.members.transfer(2);
-    c.expect("it failed", dead.type === "ErrorResponse" && dead.code === "notNow", dead);
+    c.expect("it failed", dead.type === "ErrorResponse" && dead.code === "failedPrecondition", dead);
     c.put("x", "2", { at: 1 });
   }),
 

@@ -2,7 +2,7 @@
  * A simulated program. It chooses what to ask, and notes what it is told in the history that is judged at the end.
  *
  * The client that ships does all the rest: connections, sessions, redirects, retries and deadlines. The program calls
- * it just beneath the promises of `DraftyClient`, because a simulated world cannot wait for those.
+ * it just beneath the promises of `RpcClient`, because a simulated world cannot wait for those.
  *
  * @module
  */
@@ -261,7 +261,7 @@ export class SimClient {
       cluster: { id: "", uid: configuration.clusterUid },
       timeoutMs: DEADLINE_MS,
       attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
-      isOneShot: false,
+      oneShot: false,
       onRedirect: undefined,
       onRetry: () => this.counts.retries++,
       platform,

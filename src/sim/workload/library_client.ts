@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClientError, DraftyClient, OutcomeUnknownError } from "../../client/mod.ts";
+import { ClientError, OutcomeUnknownError, RpcClient } from "../../client/mod.ts";
 import { Random } from "../../platform/virtual/random.ts";
 import { addressAt } from "../bootstrap.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
@@ -23,7 +23,7 @@ export class LibraryClient {
   readonly #world: World;
   readonly #random: Random;
   readonly #platform: VirtualClientPlatform;
-  #client: DraftyClient;
+  #client: RpcClient;
 
   constructor(id: number, seed: number, world: World) {
     this.#id = id;
@@ -33,10 +33,10 @@ export class LibraryClient {
     this.#client = this.#connect(0);
   }
 
-  #connect(start: number): DraftyClient {
+  #connect(start: number): RpcClient {
     const clientId = new Uint8Array(16).fill(start);
     new DataView(clientId.buffer).setUint32(0, this.#id);
-    return new DraftyClient({
+    return new RpcClient({
       servers: this.#world.machines.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort })),
       platform: this.#platform,
       attemptTimeoutMs: 400,

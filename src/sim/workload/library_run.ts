@@ -1,5 +1,5 @@
 /**
- * A seed whose programs use `DraftyClient` itself, through its promises. Other seeds call the client just beneath them.
+ * A seed whose programs use `RpcClient` itself, through its promises. Other seeds call the client just beneath them.
  * This run lets promises have their turns after each event that has told a client something.
  *
  * @module

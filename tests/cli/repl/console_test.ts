@@ -2,7 +2,7 @@
 import { stripVTControlCharacters } from "node:util";
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { CONSOLE_COMMANDS } from "../../../src/observability/console/mod.ts";
 import { isFromHere } from "../../../src/node/net/addresses.ts";
@@ -19,7 +19,7 @@ const { isAllowed, named } = await permitted("net", "read", "write", "env");
 interface Visited {
   readonly node: RunningNode;
   readonly server: string;
-  readonly client: DraftyClient;
+  readonly client: RpcClient;
   /** What `drafty console` prints for a command. */
   type(...words: string[]): Promise<string>;
 }
@@ -50,7 +50,7 @@ function consoleTest(
       });
       const server = `127.0.0.1:${ports[1]}`;
       try {
-        using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
+        using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
         await untilLeads(lines); // the tests count requests too
         await client.put("colour", "green");
         const type = async (...words: string[]) => {

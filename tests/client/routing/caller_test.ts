@@ -55,7 +55,7 @@ class FakeNode extends FakeTime {
       servers: [{ host: "a", port: 1 }],
       timeoutMs,
       attemptTimeoutMs,
-      isOneShot: false,
+      oneShot: false,
       cluster: { id: "", uid: "" },
       onRedirect: undefined,
       platform: eventPlatformOf(this),

@@ -59,14 +59,14 @@ Deno.test("a leader that freezes fails one hasty call", () => {
   cluster.call(1, GET);
   cluster.frozen = [1];
   cluster.leader = 3;
-  assertEquals(cluster.call(3, GET, HASTY), ["noAnswer", "done", "done"]);
+  assertEquals(cluster.call(3, GET, HASTY), ["timeout", "done", "done"]);
 });
 
 Deno.test("when all servers were silent, hasty calls find the one that is back", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
   cluster.frozen = [1, 2, 3];
-  assertEquals(cluster.call(1, GET), ["noAnswer"]);
+  assertEquals(cluster.call(1, GET), ["timeout"]);
   cluster.frozen = [1, 2];
   assertEquals(cluster.call(2, GET_ANY, HASTY), ["done", "done"]);
 });
@@ -114,7 +114,7 @@ Deno.test("a reader that gives up is not held against the server", () => {
 });
 
 Deno.test("a long answer and a one-shot request are asked of the leader that is known", () => {
-  const cluster = new FakeCluster({ isOneShot: true });
+  const cluster = new FakeCluster({ oneShot: true });
   cluster.call(3, GET);
   assertEquals(cluster.takeAsked(), [1, 3, 3, 3]);
   cluster.stream("leader");

@@ -8,7 +8,7 @@ import {
   RequestProgress,
 } from "../../../src/client/routing/retry_policy.ts";
 import {
-  NotNowError,
+  FailedPreconditionError,
   OutcomeUnknownError,
   RequestError,
   SessionLostError,
@@ -171,10 +171,10 @@ Deno.test("RequestProgress fails on a bad request, as unknown if an earlier atte
 });
 
 Deno.test("RequestProgress tells what cannot be done now from what never can", () => {
-  const decision = write().after(A, answered(errorResponse("notNow")));
+  const decision = write().after(A, answered(errorResponse("failedPrecondition")));
   assert(decision.kind === "fail");
-  assertInstanceOf(decision.error, NotNowError);
-  assertEquals(decision.error.code, "notNow");
+  assertInstanceOf(decision.error, FailedPreconditionError);
+  assertEquals(decision.error.code, "failedPrecondition");
 });
 
 function transfer(): RequestProgress {
@@ -183,9 +183,12 @@ function transfer(): RequestProgress {
 
 Deno.test("RequestProgress does not say that a transfer was not done, if the successor may still be elected", () => {
   for (const outcome of ["unknown", "notDone"] as const) {
-    const decision = transfer().after(A, answered(errorResponse("notNow", { outcome, reason: "notInTime" })));
+    const decision = transfer().after(
+      A,
+      answered(errorResponse("failedPrecondition", { outcome, reason: "notInTime" })),
+    );
     assert(decision.kind === "fail");
-    assertInstanceOf(decision.error, NotNowError);
+    assertInstanceOf(decision.error, FailedPreconditionError);
     assertEquals(decision.error.mayHaveTakenEffect, outcome === "unknown");
   }
 });
@@ -193,7 +196,7 @@ Deno.test("RequestProgress does not say that a transfer was not done, if the suc
 Deno.test("nor if an attempt without an answer may have told the successor to stand", () => {
   const progress = transfer();
   progress.after(A, SILENT);
-  const decision = progress.after(B, answered(errorResponse("notNow")));
+  const decision = progress.after(B, answered(errorResponse("failedPrecondition")));
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, OutcomeUnknownError);
 });

@@ -11,7 +11,7 @@ import {
 import {
   type ByteStream,
   type ClientPlatform,
-  DraftyClient,
+  RpcClient,
   type ServerAddress,
 } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
@@ -120,7 +120,7 @@ Deno.test("a subscriber probes a quiet node after two seconds, and notices soon 
       ? undefined
       : { type: "SubscribeResponse", isOver: false, toldUpTo: 1, news: [] };
   };
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   const ending = network.endingOf(Array.fromAsync(client.subscribe("query")));
   await network.pass(10_000);
   const [first = NaN, second = NaN] = pingsMs;
@@ -133,9 +133,9 @@ for (const scout of ["a one-shot get", "a read of all pages"]) {
     const network = new SlowNetwork();
     let asked = 0;
     network.respond = () => asked++ === 0 ? errorResponse("noLeader") : undefined;
-    const isOneShot = scout === "a one-shot get";
-    const client = new DraftyClient({ servers: servers(1), platform: network, isOneShot });
-    network.endingOf(isOneShot ? client.get("a") : client.pages().next());
+    const oneShot = scout === "a one-shot get";
+    const client = new RpcClient({ servers: servers(1), platform: network, oneShot });
+    network.endingOf(oneShot ? client.get("a") : client.pages().next());
     await network.pass(100);
     client.close();
     const ending = network.endingOf(client.get("b"));
@@ -147,7 +147,7 @@ for (const scout of ["a one-shot get", "a read of all pages"]) {
 Deno.test("a frozen node on a fresh connection is waited for once, not once for each request", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
-  using client = new DraftyClient({ servers: servers(1, 2), platform: network, attemptTimeoutMs: 990 });
+  using client = new RpcClient({ servers: servers(1, 2), platform: network, attemptTimeoutMs: 990 });
   network.endingOf(client.get("a"));
   await network.pass(900);
   const second = network.endingOf(client.get("b"));
@@ -161,7 +161,7 @@ Deno.test("a program that computes for long between two calls does not stretch t
     if (request.type === "PutRequest") return { type: "PutResponse", index: 1 };
     return request.type === "GetRequest" && request.key.length === 1 ? NOT_FOUND : undefined;
   };
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   network.endingOf(client.get("a"));
   await network.pass(3_000);
   network.endingOf(client.put("a", "value"));
@@ -178,7 +178,7 @@ Deno.test("a write that is called not done does not leave when its connection op
   network.connectMs = 300;
   const asked: string[] = [];
   network.respond = ({ type }) => (asked.push(type), NOT_FOUND);
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   const before = network.endingOf(client.get("a"));
   const write = network.endingOf(client.put("a", "value", { timeoutMs: 100 }));
   await network.pass(1);
@@ -203,7 +203,7 @@ async function askInLine(timeoutMs: number): Promise<{ endings: Ending[]; askedC
   let askedCount = 0;
   network.respond = () => ANSWER;
   network.answerMs = () => ++askedCount * 400 - network.nowMs;
-  using client = new DraftyClient({ servers: servers(1), platform: network, timeoutMs });
+  using client = new RpcClient({ servers: servers(1), platform: network, timeoutMs });
   const endings = Array.from({ length: 10 }, () => network.endingOf(client.queryOnce(Uint8Array.of(1))));
   await network.pass(4_100);
   return { endings, askedCount };
@@ -221,7 +221,7 @@ Deno.test("a write or a get that waits behind the answers to earlier ones is not
   network.respond = ({ type }) =>
     type === "GetRequest" ? NOT_FOUND : { type: "DeleteResponse", found: true, index: 1 };
   network.answerMs = () => ++askedCount * 400 - network.nowMs;
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   const endings = Array.from(
     { length: 10 },
     (_, i) => network.endingOf(i < 5 ? client.delete("a") : client.get("a")),
@@ -234,7 +234,7 @@ Deno.test("a question that waits in line still ends when its own time is up", as
   const { endings } = await askInLine(2_200);
   assertEquals(endings.map(({ how }) => how), [
     ...Array(5).fill("answered"),
-    ...Array(5).fill("NoAnswerError"),
+    ...Array(5).fill("TimeoutError"),
   ]);
   for (const { atMs = Infinity } of endings) assert(atMs <= 2_250, `one ended at ${atMs} ms`);
 });
@@ -243,7 +243,7 @@ Deno.test("answers to later questions do not keep a lost one waiting", async () 
   const network = new SlowNetwork();
   let askedCount = 0;
   network.respond = () => ++askedCount === 1 ? undefined : ANSWER;
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   const lost = network.endingOf(client.queryOnce(Uint8Array.of(1)));
   for (let round = 0; round < 13; round++) {
     await network.pass(100);
@@ -257,7 +257,7 @@ for (const isConnected of [true, false]) {
     const network = new SlowNetwork();
     const asked: number[] = [];
     network.respond = (_request, port) => (asked.push(port), NOT_FOUND);
-    using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+    using client = new RpcClient({ servers: servers(1, 2), platform: network });
     if (isConnected) await Promise.all([client.get("a"), network.pass(10)]);
     for (let round = 0; round < 2; round++) {
       asked.length = 0;
@@ -273,7 +273,7 @@ for (const isConnected of [true, false]) {
 Deno.test("a program that stands still again and again gets past a frozen node, and keeps its deadlines", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
-  using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+  using client = new RpcClient({ servers: servers(1, 2), platform: network });
   const patient = network.endingOf(client.get("a"));
   await network.pass(10);
   const hasty = network.endingOf(client.get("a", { timeoutMs: 1_200 }));
@@ -288,7 +288,7 @@ Deno.test("a program that stands still again and again gets past a frozen node, 
 Deno.test("after a standstill a call keeps time for another node", async () => {
   const network = new SlowNetwork();
   network.respond = (_request, port) => port === 2 ? NOT_FOUND : undefined;
-  using client = new DraftyClient({ servers: servers(1, 2), platform: network });
+  using client = new RpcClient({ servers: servers(1, 2), platform: network });
   const ending = network.endingOf(client.get("a"));
   await network.pass(900);
   network.nowMs += 3_200;
@@ -303,7 +303,7 @@ Deno.test("calls with time for two round trips find a distant leader, although t
   network.deadPort = 1;
   network.respond = (_request, port) =>
     port === 3 ? NOT_FOUND : { type: "RedirectResponse", leader: 3, host: "node", clientPort: 3 };
-  using client = new DraftyClient({ servers: servers(1, 2, 3), platform: network, timeoutMs: 1_000 });
+  using client = new RpcClient({ servers: servers(1, 2, 3), platform: network, timeoutMs: 1_000 });
   let ending: Ending = {};
   for (let call = 0; call < 6; call++) {
     ending = network.endingOf(client.get("a"));
@@ -317,12 +317,12 @@ Deno.test("a write that waits behind a thousand others keeps its own time limit,
   const keys = new Map<number, number>();
   network.respond = (request) =>
     void (request.type === "PutRequest" && keys.set(request.key.length, request.sequence));
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   for (let i = 0; i < 1_024; i++) network.endingOf(client.put("a", "", { timeoutMs: 900 }));
   const endings = [300, 200].map((timeoutMs) => network.endingOf(client.put("ccc", "", { timeoutMs })));
   const patient = network.endingOf(client.put("bb", "", { timeoutMs: 2_000 }));
   await network.pass(1_500);
-  assertEquals(endings, [{ atMs: 300, how: "NoAnswerError" }, { atMs: 200, how: "NoAnswerError" }]);
+  assertEquals(endings, [{ atMs: 300, how: "TimeoutError" }, { atMs: 200, how: "TimeoutError" }]);
   // Their sequences are used up all the same.
   assertEquals([patient, [...keys.keys()], keys.get(2)], [{}, [1, 2], 1_027]);
 });
@@ -330,7 +330,7 @@ Deno.test("a write that waits behind a thousand others keeps its own time limit,
 Deno.test("a call has all its time, however long the program has computed since its last call", async () => {
   const network = new SlowNetwork();
   network.respond = ({ type }) => type === "GetRequest" ? NOT_FOUND : undefined;
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   network.endingOf(client.get("warm"));
   await network.pass(100);
   network.endingOf(client.get("before"));
@@ -348,7 +348,7 @@ Deno.test("a subscription whose first answer is late is ended at the node, which
     if (type === "UnsubscribeRequest") endCount++;
     return type === "SubscribeRequest" ? undefined : NOT_FOUND;
   };
-  using client = new DraftyClient({ servers: servers(1), platform: network });
+  using client = new RpcClient({ servers: servers(1), platform: network });
   network.endingOf(client.get("a"));
   await network.pass(1_100);
   network.endingOf(Array.fromAsync(client.subscribe("query")));

@@ -4,10 +4,10 @@ import { MAX_PUT_BYTES_AT_ONCE, MAX_PUTS_AT_ONCE } from "../../../packraft/mod.t
 import {
   ClientClosedError,
   denoPlatform,
-  DraftyClient,
   ForbiddenError,
   OutcomeUnknownError,
   RequestError,
+  RpcClient,
 } from "../../../src/client/mod.ts";
 import { permitted } from "../../cli/capture.ts";
 import { errorResponse, FakeServer, type Handler, type Reply } from "../fake_server.ts";
@@ -23,11 +23,11 @@ const done: Handler = (request) => {
 };
 
 /** The client knows its leader, by write 1. */
-function groupTest(sentence: string, run: (client: DraftyClient, server: FakeServer) => Promise<void>): void {
+function groupTest(sentence: string, run: (client: RpcClient, server: FakeServer) => Promise<void>): void {
   Deno.test(named(sentence), { ignore: !isAllowed }, async () => {
     const server = new FakeServer(done);
     try {
-      using client = new DraftyClient({
+      using client = new RpcClient({
         servers: [server.address],
         timeoutMs: 60_000,
         attemptTimeoutMs: 60_000,
@@ -42,7 +42,7 @@ function groupTest(sentence: string, run: (client: DraftyClient, server: FakeSer
   });
 }
 
-async function putMany(client: DraftyClient, count: number, valueBytes = 1): Promise<number[]> {
+async function putMany(client: RpcClient, count: number, valueBytes = 1): Promise<number[]> {
   const puts = Array.from({ length: count }, () => client.put("k", new Uint8Array(valueBytes)));
   return (await Promise.all(puts)).map(({ index }) => index);
 }

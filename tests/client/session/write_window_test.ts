@@ -11,7 +11,7 @@ const CLIENT_ID = new Uint8Array(16).fill(7);
 function add(window: WriteWindow, begin: (session: WriteSession) => void): void {
   window.add({
     deadlineMs: 1_000,
-    isUrgent: false,
+    urgent: false,
     sizeBytes: 0,
     begin,
     expire: () => fail("no time has passed"),
@@ -141,7 +141,7 @@ Deno.test("WriteWindow begins only urgent writes while 16 MiB are under way", ()
   const order: string[] = [];
   for (const name of ["a", "b", "c", "urgent"]) {
     const begin = () => order.push(name);
-    window.add({ deadlineMs: 1_000, isUrgent: name === "urgent", sizeBytes, begin, expire: fail });
+    window.add({ deadlineMs: 1_000, urgent: name === "urgent", sizeBytes, begin, expire: fail });
   }
   assertEquals(order, ["a", "b", "urgent"]);
   window.end(3, true, sizeBytes);

@@ -5,13 +5,13 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ByteWriter, NEWS } from "../../../packraft/mod.ts";
 import {
+  type Client,
   ClientClosedError,
   connect,
-  type DraftyStore,
   LeaseLostError,
   type Lock,
   LockBusyError,
-  RefusedError,
+  RejectedError,
   RequestError,
 } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
@@ -23,14 +23,14 @@ const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "gra
 /** A test with several clients of one store. */
 function lockTest(
   sentence: string,
-  run: (cluster: StoreCluster, client: () => Promise<DraftyStore>) => Promise<void>,
+  run: (cluster: StoreCluster, client: () => Promise<Client>) => Promise<void>,
 ): void {
   Deno.test({
     name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
     ignore: !isAllowed,
     async fn() {
       await using cluster = new StoreCluster();
-      const clients: DraftyStore[] = [];
+      const clients: Client[] = [];
       try {
         await run(cluster, async () => {
           const client = await connect(cluster.addresses);
@@ -49,9 +49,9 @@ lockTest("what was set with a lease goes with it", async (_cluster, client) => {
   const lease = await one.lease();
   await one.put("a", "x", { lease });
   await one.atomic().set("b", "x", { lease }).set("c", "x").commit();
-  await lease.end();
+  await lease.revoke();
   assertEquals((await one.list().toArray()).map(({ keyText }) => keyText), ["c"]);
-  await assertRejects(() => one.put("a", "x", { lease }), RefusedError, "the lease has ended");
+  await assertRejects(() => one.put("a", "x", { lease }), RejectedError, "the lease has ended");
 });
 
 lockTest("a lease is granted and renewed before the writes of its client that wait", async (cluster) => {
@@ -98,13 +98,16 @@ lockTest(
       [0, 1, 2].map(async (turn) => {
         await using lock = await one.lock("door", { value: `${i}.${turn}` });
         assertEquals(++holders, 1);
-        held.push(lock.token);
-        assertEquals(await one.holder("door"), { token: lock.token, value: `${i}.${turn}` });
+        held.push(lock.fencingToken);
+        assertEquals(await one.lockHolder("door"), {
+          fencingToken: lock.fencingToken,
+          value: `${i}.${turn}`,
+        });
         holders--;
       })
     ));
     assertEquals([held.length, held], [9, held.toSorted()]);
-    assertEquals(await clients[0]?.holder("door"), undefined);
+    assertEquals(await clients[0]?.lockHolder("door"), undefined);
     assertEquals(await clients[0]?.count(), 0);
   },
 );
@@ -140,10 +143,10 @@ lockTest("when a holder dies the next one has the lock, and a greater token", as
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
   cluster.pass(9_999);
-  assertEquals((await other.holder("door"))?.token, lock.token);
+  assertEquals((await other.lockHolder("door"))?.fencingToken, lock.fencingToken);
   cluster.pass(1);
   const next = await waiting;
-  assert(next.token > lock.token);
+  assert(next.fencingToken > lock.fencingToken);
   await next.release();
 });
 
@@ -164,7 +167,7 @@ lockTest("who waits keeps his place while there is no leader", async (cluster, c
   let next: Lock | undefined;
   void waiting.then((lock) => next = lock);
   while (next === undefined) await time.pass(100);
-  assertEquals([next.token, next.isHeld], [place, true]);
+  assertEquals([next.fencingToken, next.isHeld], [place, true]);
   await other.close();
 });
 
@@ -190,7 +193,7 @@ lockTest("a lock that is free is taken though no node has room for a watch", asy
   cluster.intercept = ({ type }) => {
     if (type !== "SubscribeRequest") return undefined;
     refusedCount++;
-    return errorResponse("notNow");
+    return errorResponse("failedPrecondition");
   };
   let next: Lock | undefined;
   other.lock("door").then((lock) => next = lock, () => {});
@@ -204,7 +207,7 @@ lockTest("who leads does so again when it has lost that, until it returns by its
   const time = new SocketTime();
   const one = await connect(cluster.addresses, { platform: time });
   const terms: string[] = [];
-  const result = await one.elect("leader", async ({ token, signal }) => {
+  const result = await one.elect("leader", async ({ fencingToken: token, signal }) => {
     terms.push(token);
     if (terms.length === 2) return "done";
     cluster.pass(10_000);
@@ -217,7 +220,7 @@ lockTest("who leads does so again when it has lost that, until it returns by its
     Error,
     "its own",
   );
-  assertEquals(await one.holder("leader"), undefined);
+  assertEquals(await one.lockHolder("leader"), undefined);
   one.close();
 });
 
@@ -233,7 +236,7 @@ lockTest("a lock is not held on a lease whose end was already on its way", async
   };
   await using lock = await one.lock("door", { ttlMs: 600_000 });
   await one.atomic().set("a", "x").commit();
-  assertEquals((await one.holder("door"))?.token, lock.token);
+  assertEquals((await one.lockHolder("door"))?.fencingToken, lock.fencingToken);
 });
 
 lockTest("who comes while there is no leader waits for the lock all the same", async (cluster) => {
@@ -263,7 +266,7 @@ lockTest("a lock is released though the first attempt gets no answer", async (cl
   while (cluster.intercept !== undefined) await time.pass(0);
   await time.pass(1_000);
   for (let ms = 0; !isReleased; ms += 100) await time.pass(ms < 1_000 ? 100 : 0);
-  assertEquals(await (await client()).holder("door"), undefined);
+  assertEquals(await (await client()).lockHolder("door"), undefined);
 });
 
 lockTest("a lease whose grant was slow is renewed in time", async (cluster) => {
@@ -299,12 +302,12 @@ lockTest(
     const one = await client();
     const giveUp = new AbortController();
     const reason = new Error("shutting down");
-    const elected = one.elect("leader", async ({ signal, token }) => {
+    const elected = one.elect("leader", async ({ signal, fencingToken: token }) => {
       giveUp.abort(reason);
-      assertEquals([signal.reason, (await one.holder("leader"))?.token], [reason, token]);
+      assertEquals([signal.reason, (await one.lockHolder("leader"))?.fencingToken], [reason, token]);
     }, { signal: giveUp.signal });
     assertEquals(await elected.catch((error) => error), reason);
-    assertEquals(await one.holder("leader"), undefined);
+    assertEquals(await one.lockHolder("leader"), undefined);
   },
 );
 
@@ -345,7 +348,7 @@ lockTest("the database of the locks is not dropped: a lock would have two holder
   const [one, other] = [await client(), await client()];
   await using lock = await one.lock("door");
   await assertRejects(() => other.dropDatabase("drafty.locks"), RequestError, "the queues of all locks");
-  assertEquals((await other.holder("door"))?.token, lock.token);
+  assertEquals((await other.lockHolder("door"))?.fencingToken, lock.fencingToken);
 });
 
 lockTest("disposing a database handle leaves its parent and the parent's locks intact", async (_, client) => {
@@ -353,7 +356,7 @@ lockTest("disposing a database handle leaves its parent and the parent's locks i
   const lock = await parent.lock("door");
   await parent.database("orders")[Symbol.asyncDispose]();
   await parent.database().close();
-  assertEquals([lock.isHeld, (await parent.holder("door"))?.token], [true, lock.token]);
+  assertEquals([lock.isHeld, (await parent.lockHolder("door"))?.fencingToken], [true, lock.fencingToken]);
 });
 
 lockTest("close() fails calls immediately and resolves when all locks are released", async (_, client) => {

@@ -4,13 +4,13 @@
 import { assert, assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
 import {
+  Client,
   ClientClosedError,
   connect,
-  DraftyClient,
-  DraftyStore,
   OutcomeUnknownError,
-  RefusedError,
+  RejectedError,
   RequestError,
+  RpcClient,
   type Selector,
 } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
@@ -22,7 +22,7 @@ const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "gra
 /** A test with a client of a store of its own. */
 function storeTest(
   sentence: string,
-  run: (client: DraftyStore, cluster: StoreCluster) => Promise<void>,
+  run: (client: Client, cluster: StoreCluster) => Promise<void>,
 ): void {
   Deno.test({
     name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
@@ -70,10 +70,10 @@ storeTest(
     await client.put("text", "x");
     const error = await assertRejects(
       () => client.atomic().set("n", "lost").sum("text", 1n).commit(),
-      RefusedError,
+      RejectedError,
       "the value that is there is no 64-bit number (mutation 2); nothing was written",
     );
-    assertEquals([error.refusal, error.mayHaveTakenEffect], ["notU64", false]);
+    assertEquals([error.reason, error.mayHaveTakenEffect], ["notU64", false]);
     assertEquals((await client.get("n"))?.data, 100n);
   },
 );
@@ -83,7 +83,7 @@ storeTest("a list is in order, in pages, from either end, and of a part", async 
   const all = client.atomic();
   for (const name of ["j", ...names, "l"]) all.set(name, name.toUpperCase());
   await all.commit();
-  const keysOf = async (...of: Parameters<DraftyStore["list"]>) => {
+  const keysOf = async (...of: Parameters<Client["list"]>) => {
     return (await client.list(...of).toArray()).map(({ keyText }) => keyText);
   };
   for (const pageSize of [1, 7, 25, 100]) {
@@ -92,11 +92,11 @@ storeTest("a list is in order, in pages, from either end, and of a part", async 
     assertEquals(await keysOf({ prefix: "k/" }, { pageSize, limit: 8 }), names.slice(0, 8));
   }
   assertEquals(
-    await keysOf({ prefix: "k/" }, { oneMoment: true, reverse: true, limit: 3 }),
+    await keysOf({ prefix: "k/" }, { consistent: true, reverse: true, limit: 3 }),
     names.slice(-3).reverse(),
   );
-  assertEquals(await keysOf({ from: "k/03", before: "k/05" }), ["k/03", "k/04"]);
-  assertEquals(await keysOf({ prefix: "k/", before: "k/02" }), ["k/00", "k/01"]);
+  assertEquals(await keysOf({ start: "k/03", end: "k/05" }), ["k/03", "k/04"]);
+  assertEquals(await keysOf({ prefix: "k/", end: "k/02" }), ["k/00", "k/01"]);
   assertEquals((await keysOf()).length, 27);
   const [first] = await client.list({}, { keysOnly: true, limit: 1 }).toArray();
   assertEquals([first?.keyText, first?.value.length], ["j", 0]);
@@ -139,7 +139,7 @@ storeTest(
     assertEquals(entry.key.length, MAX_KEY_BYTES);
     assertEquals((await client.get(entry.key))?.text, "x");
     await client.atomic().set(entry.key, "y").commit();
-    assertEquals((await client.list({ from: entry.key }).toArray()).map(({ text }) => text), ["y"]);
+    assertEquals((await client.list({ start: entry.key }).toArray()).map(({ text }) => text), ["y"]);
     await client.delete(entry.key);
     assertEquals(await client.count(), 0);
     assertThrows(() => client.atomic().setVersionstamped(entry.key, "x"), RequestError, "give 1 to 2048");
@@ -153,7 +153,7 @@ storeTest("a key in the place of what to watch is refused with what would be rig
 
 storeTest("several ranges are read at one moment", async (client) => {
   await client.atomic().set("a/1", "x").set("b/1", "y").set("b/2", "z").commit();
-  const { version, ranges } = await client.snapshot([{ prefix: "b/" }, { prefix: "c/" }, { prefix: "a/" }]);
+  const { version, ranges } = await client.getRanges([{ prefix: "b/" }, { prefix: "c/" }, { prefix: "a/" }]);
   assertEquals(ranges.map((entries) => entries.map(({ text }) => text)), [["y", "z"], [], ["x"]]);
   assertEquals(version >= (ranges[0]?.[0]?.version ?? ""), true);
 });
@@ -184,7 +184,7 @@ storeTest("a range is deleted whole, however long it is", async (client) => {
   await client.put("y", "");
   await assertRejects(
     () => client.atomic().deleteRange({ prefix: "x/" }).commit(),
-    RefusedError,
+    RejectedError,
     "client.deleteRange()",
   );
   assertEquals(await client.deleteRange({ prefix: "x/" }), 5_000);
@@ -195,7 +195,7 @@ storeTest(
   "JavaScript that gives something else than a range or a value is told so, and deletes nothing",
   async (client) => {
     await client.put("a", "1");
-    for (const range of ["b", "", ["b"], [], null, 7, { start: "b", end: "c" }, { prefix: "b", end: "c" }]) {
+    for (const range of ["b", "", ["b"], [], null, 7, { from: "b", to: "c" }, { prefix: "b", to: "c" }]) {
       await assertRejects(() => client.deleteRange(range as Selector), RequestError, "range", `${range}`);
     }
     const forgotten = { prefix: undefined };
@@ -329,8 +329,8 @@ storeTest(
     const page = { type: "QueryResponse", appliedIndex: 1, isAgeKnown: true, ageMs: 0, answers: [] } as const;
     cluster.intercept = ({ type }) =>
       type === "QueryRequest" ? [{ ...page, more: true }, { ...page, more: false }] : undefined;
-    using reader = new DraftyClient({ servers: cluster.nodes.map(({ address }) => address) });
-    const pages = reader.answers("all");
+    using reader = new RpcClient({ servers: cluster.nodes.map(({ address }) => address) });
+    const pages = reader.queryStream("all");
     await pages.next();
     await Promise.all([reader.ping(), client.put("a", "x")]); // the second page has come by now
     reader.close();
@@ -380,12 +380,12 @@ storeTest("a range that is removed in part does not say that nothing was done", 
 
 storeTest("close() ends a long answer for which no page has come", async (_client, cluster) => {
   const servers = cluster.nodes.map(({ address }) => address);
-  using reader = new DraftyClient({ servers, platform: new SocketTime() });
+  using reader = new RpcClient({ servers, platform: new SocketTime() });
   cluster.intercept = () => {
     reader.close();
     return "silence";
   };
-  await assertRejects(() => reader.answers("all").next(), ClientClosedError);
+  await assertRejects(() => reader.queryStream("all").next(), ClientClosedError);
 });
 
 storeTest("a check for a version of zeros fails, and does not ask for an absent key", async (client) => {
@@ -407,5 +407,5 @@ storeTest("a list goes on where it was, though the loop changes the keys that it
 
 storeTest("a snapshot of no range gives the present version", async (client) => {
   const { version } = await client.put("colour", "green");
-  assertEquals(await client.snapshot([]), { version, ranges: [] });
+  assertEquals(await client.getRanges([]), { version, ranges: [] });
 });

@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import type { News, Watch } from "../../../packraft/mod.ts";
-import { ChangeWatch, HistoryGoneError, NoAnswerError } from "../../../src/client/mod.ts";
+import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.ts";
 import type { Told } from "../../../src/client/store/calls.ts";
 import { type NewsSource, NewsWalk } from "../../../src/client/store/watch.ts";
 import { FakeTime } from "../fake_time.ts";
@@ -51,7 +51,7 @@ function nodesWith(log: readonly number[], visits: readonly Visit[]): NewsSource
       for (let version = Math.max(1, afterVersion - lag + 1); version <= log.length; version++) {
         const changes = changesOf(version, log[version - 1] ?? 0);
         for (let at = 0; at === 0 || at < changes.length; at += pieceSize) {
-          if (left-- === 0) throw new NoAnswerError("it went away");
+          if (left-- === 0) throw new TimeoutError("it went away");
           const end = at + pieceSize;
           const more = end < changes.length;
           const piece = { version, changes: changes.slice(at, end), more, goneUpTo: 0 };
@@ -74,7 +74,7 @@ Deno.test("each change is told once and in order, however often nodes go away or
       i === 0 ? [] : changesOf(i + 1, count).map(({ key }) => key.join())
     );
     const told: string[] = [];
-    const watch = new ChangeWatch(new NewsWalk(nodesWith(log, visits), WATCH));
+    const watch = new Watcher(new NewsWalk(nodesWith(log, visits), WATCH));
     for await (const { key } of due.length === 0 ? [] : watch) {
       told.push(key.join());
       if (told.length === due.length) break;
@@ -85,7 +85,7 @@ Deno.test("each change is told once and in order, however often nodes go away or
 
 Deno.test("a watch can be resumed where it stopped: the version counts when all of its changes were walked", async () => {
   const nodes = nodesWith([0, 2, 1], []);
-  const watch = new ChangeWatch(new NewsWalk(nodes, { ...WATCH, afterVersion: 1 }));
+  const watch = new Watcher(new NewsWalk(nodes, { ...WATCH, afterVersion: 1 }));
   const resumable: string[] = [];
   for await (const { key } of watch) {
     resumable.push(`${key.join()} ${watch.resumeAfter.slice(12, 16)}`);
@@ -95,7 +95,7 @@ Deno.test("a watch can be resumed where it stopped: the version counts when all 
 });
 
 Deno.test("resumeAfter never covers a change that is on its way to the loop", async () => {
-  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 1], []), { ...WATCH, afterVersion: 1 }));
+  const watch = new Watcher(new NewsWalk(nodesWith([0, 1], []), { ...WATCH, afterVersion: 1 }));
   let isTold = false;
   void watch[Symbol.asyncIterator]().next().then(() => isTold = true);
   while (!isTold) {
@@ -106,7 +106,7 @@ Deno.test("resumeAfter never covers a change that is on its way to the loop", as
 
 Deno.test("a watch that begins now can be resumed from its first change on, and moves on while it is quiet", async () => {
   const asked = new AbortController();
-  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 2], []), WATCH, asked.signal));
+  const watch = new Watcher(new NewsWalk(nodesWith([0, 2], []), WATCH, asked.signal));
   let count = 0;
   for await (const _change of watch) {
     count++;
@@ -122,7 +122,7 @@ Deno.test("a watch that begins now can be resumed from its first change on, and 
       enough.abort();
     },
   };
-  const waiting = new ChangeWatch(new NewsWalk(quiet, WATCH, enough.signal));
+  const waiting = new Watcher(new NewsWalk(quiet, WATCH, enough.signal));
   assertEquals([await Array.fromAsync(waiting), waiting.resumeAfter.slice(12, 16)], [[], "0009"]);
 });
 
@@ -135,7 +135,7 @@ Deno.test("a watch says when what comes next is not kept any more, and ends quie
   };
   const error = await assertRejects(
     () => new NewsWalk(gone, WATCH).walk().next(),
-    HistoryGoneError,
+    CompactedError,
     "read what is there",
   );
   assertEquals(error.version, "00000000000000090000");
@@ -156,11 +156,11 @@ Deno.test("a watch after a version that the cluster has not reached says so; a n
     return new NewsWalk(nodes, { ...WATCH, afterVersion }).walk().next();
   };
   assertEquals((await walkAfter(7)).value?.version, 9);
-  await assertRejects(() => walkAfter(8), HistoryGoneError, "is only at 00000000000000070000");
+  await assertRejects(() => walkAfter(8), CompactedError, "is only at 00000000000000070000");
 });
 
 Deno.test("a second loop over a watch goes on in the middle of a write, where the first one was left", async () => {
-  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 3, 1], []), { ...WATCH, afterVersion: 1 }));
+  const watch = new Watcher(new NewsWalk(nodesWith([0, 3, 1], []), { ...WATCH, afterVersion: 1 }));
   const told: string[] = [];
   for (const count of [1, 2, 4]) {
     for await (const { key } of watch) if (told.push(key.join()) === count || key[0] === 3) break;
@@ -171,7 +171,7 @@ Deno.test("a second loop over a watch goes on in the middle of a write, where th
 
 Deno.test("two loops over one watch get each change once between them", async () => {
   const over = new AbortController();
-  const watch = new ChangeWatch(
+  const watch = new Watcher(
     new NewsWalk(nodesWith([0, 5, 5, 5], []), { ...WATCH, afterVersion: 1 }, over.signal),
   );
   const told: string[] = [];
@@ -186,7 +186,7 @@ Deno.test("two loops over one watch get each change once between them", async ()
 });
 
 Deno.test("a loop that has rested does not tell again what another loop has got meanwhile", async () => {
-  const watch = new ChangeWatch(new NewsWalk(nodesWith([0, 1, 1, 1, 1], []), { ...WATCH, afterVersion: 1 }));
+  const watch = new Watcher(new NewsWalk(nodesWith([0, 1, 1, 1, 1], []), { ...WATCH, afterVersion: 1 }));
   const resting = watch[Symbol.asyncIterator]();
   assertEquals((await resting.next()).value?.key[0], 2);
   for await (const { key } of watch) if (key[0] === 4) break;

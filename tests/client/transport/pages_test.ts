@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
-import { DraftyClient, NoAnswerError } from "../../../src/client/mod.ts";
+import { RpcClient, TimeoutError } from "../../../src/client/mod.ts";
 import { FakeServer, type Handler } from "../fake_server.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
@@ -17,14 +17,14 @@ function page(key: string, more: boolean): ClientResponse {
 function pagesTest(
   sentence: string,
   handler: Handler,
-  body: (client: DraftyClient, server: FakeServer) => Promise<void>,
+  body: (client: RpcClient, server: FakeServer) => Promise<void>,
 ): void {
   Deno.test({
     name: isAllowed ? sentence : `${sentence} (ignored: needs --allow-net)`,
     ignore: !isAllowed,
     async fn() {
       const server = new FakeServer(handler);
-      using client = new DraftyClient({ servers: [server.address], timeoutMs: 2_000 });
+      using client = new RpcClient({ servers: [server.address], timeoutMs: 2_000 });
       try {
         await body(client, server);
       } finally {
@@ -38,7 +38,7 @@ pagesTest(
   "pages() gives all pages in their order, with their age",
   () => [page("a", true), page("b", true), page("c", false)],
   async (client) => {
-    const pages = await Array.fromAsync(client.pages({ isStale: true }));
+    const pages = await Array.fromAsync(client.pages({ stale: true }));
     assertEquals(pages.map(({ pairs, ...age }) => [new TextDecoder().decode(pairs[0]?.key), age]), [
       ["a", { appliedIndex: 7, ageMs: 3 }],
       ["b", { appliedIndex: 7, ageMs: 3 }],
@@ -60,8 +60,8 @@ pagesTest(
     assertEquals((await pages.next()).value?.pairs.length, 1);
     const next = pages.next();
     await server.stop();
-    const error = await assertRejects(() => next, NoAnswerError, "broke off");
-    assertEquals(error.code, "noAnswer");
+    const error = await assertRejects(() => next, TimeoutError, "broke off");
+    assertEquals(error.code, "timeout");
     // Another node's answer could not go on where this one stopped.
     assertEquals(server.requests.length, 1);
   },

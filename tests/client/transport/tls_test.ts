@@ -2,10 +2,10 @@
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { tokenText } from "../../../src/auth/mod.ts";
 import {
+  type ClientOptions,
   connect,
-  DraftyClient,
-  type DraftyClientOptions,
   RequestError,
+  RpcClient,
   type TlsOptions,
   tlsPlatform,
   UnauthenticatedError,
@@ -62,7 +62,7 @@ class TlsCluster implements AsyncDisposable {
     return this.ports[(node - 1) * 3 + which] ?? 0;
   }
 
-  options(tls: TlsOptions | undefined, more: Partial<DraftyClientOptions> = {}): DraftyClientOptions {
+  options(tls: TlsOptions | undefined, more: Partial<ClientOptions> = {}): ClientOptions {
     const servers = [1, 2, 3].map((id) => ({ host: HOST, port: this.port(id, 1) }));
     return { servers, timeoutMs: 20_000, ...(tls === undefined ? {} : { tls }), ...more };
   }
@@ -84,8 +84,8 @@ testOnLoopback(
     assertEquals((await store.get("colour"))?.text, "green");
     store.close();
 
-    const failureOf = async (options: DraftyClientOptions) => {
-      using client = new DraftyClient(options);
+    const failureOf = async (options: ClientOptions) => {
+      using client = new RpcClient(options);
       return (await assertRejects(() => client.ping(), Error)).message;
     };
     const brief = { timeoutMs: 700 };
@@ -146,7 +146,7 @@ testOnLoopback(
 
 Deno.test("tls takes the text of files and not their paths, and a certificate only with its key", () => {
   const servers = [{ host: HOST, port: 1 }];
-  const open = (tls: TlsOptions) => () => new DraftyClient({ servers, tls }).close();
+  const open = (tls: TlsOptions) => () => new RpcClient({ servers, tls }).close();
   assertThrows(open({ ca: "tls/ca.pem" }), Error, "tls.ca is no text in PEM; give what the file holds");
   assertThrows(open({ ca: HOME.cert, cert: HOME.cert }), Error, "tls has only one of cert and key");
 });
@@ -162,7 +162,7 @@ testOnLoopback(
     );
     const pingAs = async (client: string | undefined, wish?: Wish) => {
       const own = client === undefined ? {} : await certified({ cluster: CLUSTER, client }, wish);
-      using asker = new DraftyClient(cluster.options({ ca: HOME.cert, ...own }));
+      using asker = new RpcClient(cluster.options({ ca: HOME.cert, ...own }));
       await asker.ping();
     };
     const refusalOf = async (...who: Parameters<typeof pingAs>) =>
@@ -183,7 +183,7 @@ testOnLoopback(
     const [own, other] = await Promise.all([certified(owner), certified(owner)]);
     const servers = [{ host: HOST, port: 1 }];
     for (const pair of [{ cert: own.cert, key: other.key }, { cert: own.key, key: own.cert }]) {
-      using client = new DraftyClient({ servers, tls: { ca: HOME.cert, ...pair } });
+      using client = new RpcClient({ servers, tls: { ca: HOME.cert, ...pair } });
       await assertRejects(() => client.put("k", "v"), RequestError, "does not belong to its certificate");
     }
   },
@@ -195,8 +195,8 @@ testOnProcesses(
     await using cluster = new TlsCluster();
     await cluster.start();
     const program = `
-    import { DraftyClient } from ${JSON.stringify(import.meta.resolve("../../../src/client/mod.ts"))};
-    using client = new DraftyClient(${
+    import { RpcClient } from ${JSON.stringify(import.meta.resolve("../../../src/client/mod.ts"))};
+    using client = new RpcClient(${
       JSON.stringify(cluster.options({ ca: FOREIGN.cert }, { timeoutMs: 2_000 }))
     });
     console.log(await client.ping().then(() => "served", (error) => error.code));`;

@@ -1,13 +1,13 @@
 /** What a real node says of itself over HTTP. */
 import { assertEquals, assertMatch } from "@std/assert";
 import type { StateMachine } from "../../../src/state_machine/mod.ts";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpNode } from "../http_node.ts";
 
 testOnLoopback("a node that leads is ready, and its status has the names of the command line", async () => {
   await using node = await HttpNode.start();
-  using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
+  using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
   await client.put("colour", "green");
   assertEquals(await node.get("/healthz"), { status: 200, text: "ok\n" });
   assertEquals(await node.get("/readyz"), { status: 200, text: "ok\n" });

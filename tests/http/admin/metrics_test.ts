@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import parsePrometheusTextFormat from "parse-prometheus-text-format";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { testOnLoopback, untilLeads } from "../../node/loopback.ts";
 import { HttpCluster, HttpNode } from "../http_node.ts";
 
@@ -19,7 +19,7 @@ interface Parsed {
 
 testOnLoopback("a parser that others wrote reads /metrics, and finds there what was done", async () => {
   await using node = await HttpNode.start();
-  using client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
+  using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
   await untilLeads(node.lines);
   for (let i = 0; i < 20; i++) await client.put(`key ${i}`, "value");
   const { text } = await node.get("/metrics");

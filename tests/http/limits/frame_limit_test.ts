@@ -1,6 +1,6 @@
 /** A node whose operator has lowered `limits.frame_bytes`. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { DraftyClient, RequestError } from "../../../src/client/mod.ts";
+import { RequestError, RpcClient } from "../../../src/client/mod.ts";
 import { runWith } from "../../cli/capture.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
@@ -8,7 +8,7 @@ import { HttpCluster } from "../http_node.ts";
 testOnLoopback("a write that is too long is refused by name, and those around it are done", async () => {
   await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
   await cluster.start(1);
-  using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 20_000, attemptTimeoutMs: 20_000 });
+  using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000, attemptTimeoutMs: 20_000 });
   await client.put("first", "1");
   const [, error] = await Promise.all([
     client.put("before", "1"),
@@ -35,7 +35,7 @@ testOnLoopback(
     };
     const { exitCode, out, err } = await importing(300, 3_000);
     assertEquals([exitCode, out], [0, "imported 300 pairs\n"], err);
-    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 20_000 });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
     assertEquals((await client.data()).length, 300);
     assertMatch((await importing(2, 100_000)).err, /the request has 100\d{3} B, and limits\.frame_bytes/);
   },

@@ -310,7 +310,7 @@ testOnLoopback(
       assertEquals(responses.map(({ id }) => id), ["0", "1", "2"]);
       for (const { message } of responses) {
         assertEquals(message.type === "ErrorResponse" && [message.code, message.outcome], [
-          "otherCluster",
+          "clusterMismatch",
           "notDone",
         ]);
       }
@@ -431,7 +431,7 @@ testOnLoopback(
       const responses = responsesIn(await readToEnd(client)).toSorted((a, b) => a.id.localeCompare(b.id));
       outcomes.push(responses.map(({ message }) => "code" in message ? message.code : "served").join());
     }
-    assertEquals(outcomes, ["served,noLeader,served,served", "served,noLeader,otherCluster,served"]);
+    assertEquals(outcomes, ["served,noLeader,served,served", "served,noLeader,clusterMismatch,served"]);
   },
 );
 

@@ -2,7 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { parseClusterConfig, type RunningNode, startNode } from "../../../node.ts";
 import { hintOf } from "../../../src/cli/hints.ts";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
 
@@ -24,7 +24,7 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
       const start = async (log: (line: string) => void = () => {}) =>
         node = await startNode({ config, node: 1, dataDirectory, log });
       try {
-        using client = new DraftyClient({ servers: [{ host: HOST, port }], timeoutMs: 20_000 });
+        using client = new RpcClient({ servers: [{ host: HOST, port }], timeoutMs: 20_000 });
         const first = await start();
         for (let i = 0; i < PAIRS; i++) await client.put(`k${i}`, new Uint8Array(3_000));
         await first.stop();

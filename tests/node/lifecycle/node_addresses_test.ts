@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertNotMatch, assertRejects } from "@std/assert";
 import { DraftyError, PacketReader } from "../../../packraft/mod.ts";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../../src/server/start.ts";
@@ -56,7 +56,7 @@ async function withNode(
 
 testOnLoopback("a node opens its ports where `listen` says, and is a member where `host` says", async () => {
   await withNode({ listen: HOST }, async ([peerPort, clientPort]) => {
-    using client = new DraftyClient({ servers: [{ host: HOST, port: clientPort }] });
+    using client = new RpcClient({ servers: [{ host: HOST, port: clientPort }] });
     const { members } = await client.members();
     assertEquals(members.map(({ host, peerPort, clientPort }) => [host, peerPort, clientPort]), [
       [NAME, peerPort, clientPort],
@@ -94,11 +94,11 @@ testOnLoopback(
         "insecure on purpose, without TLS and without tokens; whoever reaches the ports can read and " +
         "change everything";
       assertEquals(lines.includes(`node 1 is ${warning}`), true);
-      using client = new DraftyClient({ servers: [{ host: HOST, port }] });
+      using client = new RpcClient({ servers: [{ host: HOST, port }] });
       assertEquals((await client.explain()).warnings, [warning]);
     });
     await withNode({ listen: HOST, isInsecure: false }, async ([, port]) => {
-      using client = new DraftyClient({ servers: [{ host: HOST, port }] });
+      using client = new RpcClient({ servers: [{ host: HOST, port }] });
       assertEquals((await client.explain()).warnings, undefined);
     });
   },

@@ -1,7 +1,7 @@
 /** What a program may give `startNode` by mistake: options of the wrong type, and a log that fails. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, fail } from "@std/assert";
-import { DraftyClient } from "../../../src/client/mod.ts";
+import { RpcClient } from "../../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../../src/config/mod.ts";
 import { type ServingOptions, startNode } from "../../../src/server/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
@@ -61,12 +61,12 @@ testOnProcesses("a node keeps its relative directory when the program goes to an
   Deno.mkdirSync(`${home}/elsewhere`);
   // In a process of its own: the tests of other files share the directory of this one.
   const program = `
-    import { DraftyClient, startNode } from "${import.meta.resolve("../../../mod.ts")}";
+    import { RpcClient, startNode } from "${import.meta.resolve("../../../mod.ts")}";
     const node = await startNode({ config: ${
     JSON.stringify(options.config)
   }, node: 1, dataDirectory: "1", log() {} });
     Deno.chdir("elsewhere");
-    const client = new DraftyClient({ servers: [{ host: "${HOST}", port: node.address.clientPort }], timeoutMs: 20000 });
+    const client = new RpcClient({ servers: [{ host: "${HOST}", port: node.address.clientPort }], timeoutMs: 20000 });
     await client.put("colour", "green");
     await client.snapshot();
     client.close();
@@ -89,7 +89,7 @@ testOnLoopback("a directory that cannot be has a code, also before the node know
 testOnLoopback("a start warns if the machine has another digest than its snapshot", async () => {
   using options = rightOptions();
   const first = await startNode(options);
-  using client = new DraftyClient({
+  using client = new RpcClient({
     servers: [{ host: HOST, port: first.address.clientPort }],
     timeoutMs: 20_000,
   });
@@ -112,7 +112,7 @@ testOnLoopback(
     const machine = Object.assign(new Counter(), { capture: () => fail("oh") });
     const first = await startNode({ ...options, machine });
     const servers = [{ host: HOST, port: first.address.clientPort }];
-    using client = new DraftyClient({ servers, timeoutMs: 20_000 });
+    using client = new RpcClient({ servers, timeoutMs: 20_000 });
     await client.submit("2");
     const givenUp = new AbortController();
     const snapshot = assertRejects(() => client.snapshot({ signal: givenUp.signal }));
@@ -132,7 +132,7 @@ for (const [what, log] of Object.entries(FAILING_LOGS)) {
     using options = rightOptions();
     const node = await startNode({ ...options, log });
     await using _running = { [Symbol.asyncDispose]: () => node.stop() };
-    using client = new DraftyClient({
+    using client = new RpcClient({
       servers: [{ host: HOST, port: node.address.clientPort }],
       timeoutMs: 20_000,
     });

@@ -45,7 +45,7 @@ function heard(hasTls: boolean): string[] {
     cluster: () => ({ clusterId: CLUSTER, clusterUid: "" }),
     node: 1,
     machine: "key-value",
-    trust: { clusterId: CLUSTER, tls: hasTls ? { ca: "", isOptional: false } : undefined },
+    trust: { clusterId: CLUSTER, tls: hasTls ? { ca: "", optional: false } : undefined },
     limits: DEFAULT_LIMITS,
     luids: new LuidSource(),
     trouble: new TroubleLog(() => {}, () => node.now()),

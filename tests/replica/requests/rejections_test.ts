@@ -106,24 +106,24 @@ const OCCASIONS: readonly (readonly [refusal: string, occasion: string, bringAbo
     fixture.ask("asked", write(2, 0));
     return fixture;
   }],
-  ["notNow notDone", "a node that is silent is to lead", () => {
+  ["failedPrecondition notDone", "a node that is silent is to lead", () => {
     const fixture = led();
     passTime(fixture);
     fixture.ask("asked", { type: "TransferRequest", to: 3 });
     return fixture;
   }],
-  ["notNow notDone", "a voter is to go without which no majority would answer", () => {
+  ["failedPrecondition notDone", "a voter is to go without which no majority would answer", () => {
     const fixture = led();
     const nowhere = { host: "", peerPort: 0, clientPort: 0 };
     fixture.ask("asked", { type: "ChangeMembersRequest", change: "deregister", id: 2, ...nowhere });
     return fixture;
   }],
-  ["notNow notDone", "nothing has been written that a snapshot could be taken of", () => {
+  ["failedPrecondition notDone", "nothing has been written that a snapshot could be taken of", () => {
     const fixture = new Fixture([1, 2, 3]);
     fixture.ask("asked", { type: "SnapshotRequest" });
     return fixture;
   }],
-  ["notNow unknown", "a successor that was told to stand is not elected in time", () => {
+  ["failedPrecondition unknown", "a successor that was told to stand is not elected in time", () => {
     const fixture = led();
     fixture.ask("asked", { type: "TransferRequest", to: 2 });
     passTime(fixture);
@@ -142,7 +142,7 @@ Deno.test("docs/protocol.md lists the refusals that there are, each with its out
     `${code} ${outcome}`.replaceAll("`", "")
   );
   // The last ones are the port's: tests/node/clients/client_listener_test.ts.
-  const ofPort = ["unauthenticated notDone", "forbidden notDone", "otherCluster notDone"];
+  const ofPort = ["unauthenticated notDone", "forbidden notDone", "clusterMismatch notDone"];
   assertEquals(documented, [...new Set(OCCASIONS.map(([refusal]) => refusal)), ...ofPort]);
 });
 

@@ -148,7 +148,7 @@ Deno.test("a node that nothing was written to has nothing to take a snapshot of"
   const node = new Node([1, 2, 3]);
   const answer = node.ask("snapshot", { type: "SnapshotRequest" });
   assert(answer?.type === "ErrorResponse");
-  assertEquals([answer.code, answer.outcome], ["notNow", "notDone"]);
+  assertEquals([answer.code, answer.outcome], ["failedPrecondition", "notDone"]);
 });
 
 Deno.test("a snapshot is taken when the log has grown by enough, and the disk does not grow with the log", () => {

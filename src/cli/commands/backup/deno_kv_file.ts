@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { EncodedValue, Lifetime } from "../../../client/mod.ts";
+import type { EncodedValue, ExpiryOptions } from "../../../client/mod.ts";
 import { LAST_DATE_MS } from "../../../client/store/entry.ts";
 import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/v8_tags.ts";
 import { IoError } from "../../terminal/io.ts";
@@ -15,7 +15,7 @@ const ENCODINGS: Readonly<Record<number, EncodedValue["encoding"]>> = { 1: "v8",
 export interface ImportedPair {
   readonly key: Uint8Array;
   readonly value: EncodedValue;
-  readonly lifetime: Lifetime;
+  readonly lifetime: ExpiryOptions;
 }
 
 export async function isSqliteFile(path: string): Promise<boolean> {

@@ -14,7 +14,7 @@ import {
   preload,
   runLoad,
 } from "./load/mod.ts";
-import { DraftyClient, nameOf, type ServerAddress } from "../../../client/mod.ts";
+import { nameOf, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { type BenchOptions, benchOptionsOf, type Workload } from "./bench_options.ts";
 import { blockOf, headOf, jsonOfFigures, tableOf } from "./bench_report.ts";
@@ -113,19 +113,19 @@ class Bench {
     if (idle === undefined) return EXIT_CODES.done;
     const { work, inflight, firstError } = idle.figures;
     const why = firstError === undefined ? "" : `: ${firstError}`;
-    throw new CommandError("noAnswer", `no ${work} with ${inflight} in flight was answered${why}`);
+    throw new CommandError("timeout", `no ${work} with ${inflight} in flight was answered${why}`);
   }
 
   /** Waits for a leader. If there is none, rejects with an error that has an exit code. */
   async #reach(): Promise<void> {
     const { servers, reachLimitMs, credentials } = this.#target;
-    using client = new DraftyClient({ ...credentials, servers, timeoutMs: reachLimitMs });
+    using client = new RpcClient({ ...credentials, servers, timeoutMs: reachLimitMs });
     await client.get(benchKey(0));
   }
 
-  #clients(count: number, isOneShot = false): LoadClients {
+  #clients(count: number, oneShot = false): LoadClients {
     const { servers, credentials } = this.#target;
-    return new LoadClients(servers, count, isOneShot, credentials);
+    return new LoadClients(servers, count, oneShot, credentials);
   }
 
   async #limits(): Promise<MachineLimits> {
@@ -148,8 +148,8 @@ class Bench {
   }
 
   async #measure({ work, inflight, connections }: Workload, done: number): Promise<LoadFigures> {
-    const { seconds, keys, isOneShot } = this.#options;
-    using clients = this.#clients(connections, isOneShot);
+    const { seconds, keys, oneShot } = this.#options;
+    using clients = this.#clients(connections, oneShot);
     let [lastAnswered, lastMs] = [0, 0];
     return await runLoad(clients, {
       work,

@@ -45,7 +45,7 @@ export interface BenchOptions {
   readonly valueBytes: number;
   readonly keys: number;
   readonly seconds: number;
-  readonly isOneShot: boolean;
+  readonly oneShot: boolean;
   /** The addresses of the cluster to load. Undefined if the command starts one. */
   readonly servers: readonly ServerAddress[] | undefined;
   /** Who asks that cluster. */
@@ -80,7 +80,7 @@ export function benchOptionsOf(given: Arguments): BenchOptions {
     valueBytes: numberOf(given, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
     keys: numberOf(given, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
     seconds: secondsOf(given.values.get("seconds")),
-    isOneShot: given.flags.has("one-shot"),
+    oneShot: given.flags.has("one-shot"),
     servers: given.values.get("server")?.split(",").map((text) => serverAddress("server", text)),
     credentials: {
       ...credentialsOf(given),

@@ -37,9 +37,9 @@ export function jsonOfFigures(figures: LoadFigures, limits: MachineLimits): unkn
 /** The limits of the machine, and what the benchmark is about to do. */
 export function headOf(options: BenchOptions, limits: MachineLimits, where: string): string {
   const { syncMs, exchangeMs } = limits;
-  const { valueBytes, keys, seconds, isOneShot } = options;
+  const { valueBytes, keys, seconds, oneShot } = options;
   const values = `${whole(valueBytes)}-byte values, ${counted(keys, "key").replace(`${keys}`, whole(keys))}`;
-  return `${where}: ${values}, ${seconds} s each${isOneShot ? ", a connection for each request" : ""}\n` +
+  return `${where}: ${values}, ${seconds} s each${oneShot ? ", a connection for each request" : ""}\n` +
     `this machine: append and fdatasync ${inMs(syncMs)}, exchange over loopback ${inMs(exchangeMs)}; ` +
     `no acknowledged write takes less than their sum, ${inMs(limitMsOf(limits))}\n\n`;
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { benchValue, fillKv, KV_WORKS, type KvFigures, type KvWork, runKvLoad } from "./load/mod.ts";
-import { DraftyClient } from "../../../client/mod.ts";
+import { RpcClient } from "../../../client/mod.ts";
 import type { BenchOptions } from "./bench_options.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -29,7 +29,7 @@ export async function runConnectBench(options: BenchOptions, io: CliIo): Promise
   }
   return await inLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, folder) => {
     for (const { address } of cluster.nodes) cluster.start(address.id);
-    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: ELECTION_LIMIT_MS });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: ELECTION_LIMIT_MS });
     await client.members();
     const rows = await measure(cluster, folder, options);
     io.out(options.isJson ? `${JSON.stringify(rows.map(jsonOf))}\n` : connectTableOf(rows, io));

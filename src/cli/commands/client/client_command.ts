@@ -33,7 +33,7 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
     nodeAddress,
     platform: io.platform,
     timeoutMs: command.timeoutMs,
-    isOneShot: command.isLong !== true,
+    oneShot: command.isLong !== true,
     ...(isJson ? {} : {
       onRedirect: (leader) => {
         if (leader !== toldLeader) {
@@ -53,7 +53,7 @@ async function addressOfNewcomer(given: Arguments, node: number): Promise<string
   if (given.values.has("server")) return undefined;
   const { nodes } = loadClusterConfig(given.values.get("config"));
   if (nodes.some(({ id }) => id === node)) return undefined;
-  const { client } = askingOf(given, undefined, { isOneShot: true });
+  const { client } = askingOf(given, undefined, { oneShot: true });
   using _client = client;
   try {
     const { members } = await client.members({ timeoutMs: MEMBERS_LIMIT_MS });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { DraftyClient, DraftyClientOptions } from "../../../client/mod.ts";
+import type { ClientOptions, RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { CommandText } from "../../command.ts";
 import type { Credentials } from "./credentials.ts";
@@ -12,13 +12,13 @@ import type { CliIo } from "../../terminal/io.ts";
 
 export interface ActionContext {
   /** A client that asks any node, or the one that was named. */
-  readonly client: DraftyClient;
+  readonly client: RpcClient;
   /** Who asks. */
   readonly credentials: Credentials;
   /** The same nodes, for commands that ask each of them. */
   readonly targets: readonly Target[];
   /** The cluster that is meant; empty if any will do. */
-  readonly cluster: NonNullable<DraftyClientOptions["cluster"]>;
+  readonly cluster: NonNullable<ClientOptions["cluster"]>;
   /** Whether one node was named. */
   readonly isForOne: boolean;
   /** Whether the answers are polite. */

@@ -5,10 +5,10 @@
  */
 import {
   type CallOptions,
+  type ClientOptions,
   type ClientPlatform,
-  DraftyClient,
-  type DraftyClientOptions,
   nameOf,
+  RpcClient,
   type ServerAddress,
 } from "../../../client/mod.ts";
 import {
@@ -44,7 +44,7 @@ export function firstAnswerOptions(given: Pick<Arguments, "values">): CallOption
 export function askingOf(
   given: Arguments,
   node: number | undefined,
-  more: Pick<DraftyClientOptions, "isOneShot" | "onRedirect"> & {
+  more: Pick<ClientOptions, "oneShot" | "onRedirect"> & {
     readonly timeoutMs?: number | undefined;
     /** Replaces the one that the options lead to. */
     readonly platform?: ClientPlatform | undefined;
@@ -69,8 +69,8 @@ export function askingOf(
   const named = targets.map((target) => target.address);
   const others = (more.others ?? []).filter((one) => !named.some((other) => nameOf(other) === nameOf(one)));
   const credentials = { ...credentialsOf(given), platform: more.platform ?? platform, insecure };
-  const client = new DraftyClient({
-    isOneShot: more.isOneShot,
+  const client = new RpcClient({
+    oneShot: more.oneShot,
     onRedirect: more.onRedirect,
     ...credentials,
     servers: [...named, ...others],

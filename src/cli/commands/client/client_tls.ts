@@ -34,7 +34,7 @@ export function clientPlatform(tls: TlsConfig | undefined, cluster = ""): Client
       `${VARIABLES[missing]} is not set; a client certificate needs ${Object.values(VARIABLES).join(", ")}`,
     );
   }
-  return platformFor(paths, cluster, tls?.isOptional);
+  return platformFor(paths, cluster, tls?.optional);
 }
 
 /**
@@ -56,13 +56,13 @@ export function trustingEnvironment(tls: TlsConfig | undefined, node: number): R
 export function nodePlatform(tls: TlsConfig | undefined, cluster: string, node: number): ClientPlatform {
   if (tls === undefined) return runtimePlatform();
   const own = (path = "") => path.replaceAll("{node}", `${node}`);
-  return platformFor({ ca: own(tls.ca), cert: own(tls.cert), key: own(tls.key) }, cluster, tls.isOptional);
+  return platformFor({ ca: own(tls.ca), cert: own(tls.cert), key: own(tls.key) }, cluster, tls.optional);
 }
 
-function platformFor({ ca, cert, key }: Paths, cluster: string, isOptional = false): ClientPlatform {
+function platformFor({ ca, cert, key }: Paths, cluster: string, optional = false): ClientPlatform {
   if (ca === undefined) return runtimePlatform();
   const pair = cert === undefined || key === undefined ? {} : { cert: textOf(cert), key: textOf(key) };
-  return tlsPlatform({ ca: textOf(ca), ...pair, isOptional }, cluster);
+  return tlsPlatform({ ca: textOf(ca), ...pair, optional }, cluster);
 }
 
 function textOf(path: string): string {

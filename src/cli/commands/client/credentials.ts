@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DraftyClientOptions } from "../../../client/mod.ts";
+import type { ClientOptions } from "../../../client/mod.ts";
 import { TOKEN_START } from "../../../config/secrets.ts";
 import type { Arguments, Option } from "../../arguments.ts";
 import { environmentVariable } from "../../environment.ts";
@@ -25,7 +25,7 @@ export const INSECURE_OPTION: Option = {
 };
 
 /** The options of a client that say who it is, and how it connects: TLS is a part of its platform. */
-export type Credentials = Pick<DraftyClientOptions, "token" | "platform" | "insecure">;
+export type Credentials = Pick<ClientOptions, "token" | "platform" | "insecure">;
 
 /** The option wins over the environment. @throws {IoError} if the file cannot be read */
 export function credentialsOf({ values }: Pick<Arguments, "values">): Credentials {

@@ -20,7 +20,7 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
     const typed = given.positionals.join(" ");
     throw new UsageError(`drafty db ${typed} is not understood; give drafty db list, or drafty db drop NAME`);
   }
-  const asking = askingOf(given, undefined, { isOneShot: true });
+  const asking = askingOf(given, undefined, { oneShot: true });
   using _client = asking.client;
   const isJson = given.flags.has("json");
   const store = storeOf(asking);

@@ -5,7 +5,7 @@
  * @module
  */
 import { versionOf } from "../../../../packraft/mod.ts";
-import { type Committed, type Entry, type Lifetime } from "../../../client/mod.ts";
+import { type CommitResult, type Entry, type ExpiryOptions } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -117,14 +117,14 @@ function conditionOf({ flags, values }: ActionContext["given"]): string | null |
   throw new UsageError("--if-absent and --if-version exclude each other; give one of them");
 }
 
-function lifetimeOf({ values }: ActionContext["given"]): Lifetime {
+function lifetimeOf({ values }: ActionContext["given"]): ExpiryOptions {
   const ttl = values.get("ttl");
   return ttl === undefined ? {} : { ttlMs: lifetimeMs("ttl", ttl) };
 }
 
 function told(
   { io, isJson, isPolite }: ActionContext,
-  committed: Committed,
+  committed: CommitResult,
   { space, bytes }: TypedKey,
   done: string,
 ): number {

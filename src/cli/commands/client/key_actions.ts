@@ -134,15 +134,15 @@ export async function remove(context: ActionContext, words: readonly string[]): 
 export async function data(context: ActionContext): Promise<number> {
   const { client, io, isJson, given } = context;
   if (given.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
-  const isStale = given.flags.has("stale");
+  const stale = given.flags.has("stale");
   const array = new JsonArray();
   const textOf = ({ key, value }: Pair) =>
     isJson ? array.item({ key: jsonOf(key), value: jsonOf(value) }) : `${lineOf(key)} = ${lineOf(value)}\n`;
   let isFirst = true;
   let isEmpty = true;
   let piece = "";
-  for await (const { pairs, ...age } of client.pages({ isStale })) {
-    if (isFirst && isStale && !isJson) tellAge(io, age);
+  for await (const { pairs, ...age } of client.pages({ stale })) {
+    if (isFirst && stale && !isJson) tellAge(io, age);
     isFirst = false;
     for (const pair of pairs) {
       isEmpty = false;
@@ -153,7 +153,7 @@ export async function data(context: ActionContext): Promise<number> {
     }
   }
   await io.print(isJson ? piece + array.end() : piece);
-  if (isEmpty && !isStale) await (await import("./list_action.ts")).tellOtherKeys(context);
+  if (isEmpty && !stale) await (await import("./list_action.ts")).tellOtherKeys(context);
   return EXIT_CODES.done;
 }
 

@@ -45,7 +45,7 @@ export async function listAll(context: ActionContext): Promise<number> {
     throw new UsageError("--stale goes with plain keys, and not with --db");
   }
   const space = spaceOf(context.given);
-  return await print(context, storeOf(context, space).list({}, { oneMoment: true }), space, false);
+  return await print(context, storeOf(context, space).list({}, { consistent: true }), space, false);
 }
 
 async function print(
@@ -105,10 +105,7 @@ function rangeOf(
   given: ActionContext["given"],
   prefix: string | undefined,
 ): { readonly space: string; readonly selector: Selector } {
-  const named = [["prefix", prefix], ["from", given.values.get("from")], [
-    "before",
-    given.values.get("before"),
-  ]]
+  const named = [["prefix", prefix], ["start", given.values.get("from")], ["end", given.values.get("before")]]
     .filter((one): one is [string, string] => one[1] !== undefined && one[1] !== "");
   const { space, keys } = typedKeys(given, named.map(([, word]) => word));
   return { space, selector: Object.fromEntries(named.map(([name], at) => [name, keys[at]])) };

@@ -24,11 +24,13 @@ export async function query(
   { client, io, isJson, given }: ActionContext,
   words: readonly string[],
 ): Promise<number> {
-  const isStale = given.flags.has("stale");
+  const stale = given.flags.has("stale");
   const array = new JsonArray();
   let isFirst = true;
-  for await (const { answers, ...age } of client.answers(typedBytes(given, words[0] ?? ""), { isStale })) {
-    if (isFirst && isStale && !isJson) tellAge(io, age);
+  for await (
+    const { results: answers, ...age } of client.queryStream(typedBytes(given, words[0] ?? ""), { stale })
+  ) {
+    if (isFirst && stale && !isJson) tellAge(io, age);
     isFirst = false;
     await io.print(
       answers.map((answer) => isJson ? array.item(jsonOf(answer)) : `${lineOf(answer)}\n`).join(""),

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { DraftyStore, ForbiddenError, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
+import { Client, ForbiddenError, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
 import { firstAnswerOptions } from "./client_targets.ts";
 import type { ActionContext } from "./client_context.ts";
 
 /** @param space "" for plain keys, else the name of a database */
-export function storeOf(context: Pick<ActionContext, "client">, space = ""): DraftyStore {
-  const store = new DraftyStore(callsOf(context));
+export function storeOf(context: Pick<ActionContext, "client">, space = ""): Client {
+  const store = new Client(callsOf(context));
   return space === "" ? store : store.database(space);
 }
 

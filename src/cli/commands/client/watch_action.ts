@@ -4,7 +4,7 @@
  * @module
  */
 import { versionstampOf } from "../../../../packraft/mod.ts";
-import { type Change, Entry, type Watched, type WatchStatus } from "../../../client/mod.ts";
+import { Entry, type WatchEvent, type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -40,7 +40,7 @@ export async function watch(context: ActionContext, words: readonly string[]): P
 function watchedBy(
   given: ActionContext["given"],
   words: readonly string[],
-): { readonly space: string; readonly watched: Watched } {
+): { readonly space: string; readonly watched: WatchSelector } {
   const prefix = given.values.get("prefix");
   const isAll = given.flags.has("all");
   if (isAll === (words.length > 0 || prefix !== undefined)) {
@@ -52,14 +52,14 @@ function watchedBy(
   return { space, watched: { keys: keys.slice(0, -1), prefix: keys.at(-1) ?? "" } };
 }
 
-function changeLine(space: string, change: Change): string {
+function changeLine(space: string, change: WatchEvent): string {
   const { kind, key, version } = change;
   return `${version} ${kind} ${keyText(space, key)}${
     kind === "set" ? ` = ${valueLine(entryOf(change))}` : ""
   }`;
 }
 
-function changeJson(space: string, change: Change): Record<string, unknown> {
+function changeJson(space: string, change: WatchEvent): Record<string, unknown> {
   const { kind, key, version } = change;
   return {
     version,
@@ -69,6 +69,6 @@ function changeJson(space: string, change: Change): Record<string, unknown> {
   };
 }
 
-function entryOf({ key, value, encoding }: Change): Entry {
+function entryOf({ key, value, encoding }: WatchEvent): Entry {
   return new Entry({ key, value, encoding, version: 0, expiresAtMs: 0, ttlMs: 0, lease: 0 });
 }

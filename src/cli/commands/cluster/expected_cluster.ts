@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OtherClusterError } from "../../../client/mod.ts";
+import { ClusterMismatchError } from "../../../client/mod.ts";
 import type { NodeStatus } from "../../../diagnostics/explain/node_status.ts";
 import { type Cluster, isSameCluster, nameOfCluster } from "../../../replica/foreign_nodes.ts";
 import type { ActionContext } from "../client/client_context.ts";
@@ -18,7 +18,7 @@ export function requireMeantCluster(statuses: readonly Belonging[], meant: Meant
   const named = statuses.filter(({ cluster }) => cluster !== null);
   const [stranger] = named;
   if (stranger === undefined || !named.every((one) => isStranger(one, meant))) return;
-  throw new OtherClusterError(
+  throw new ClusterMismatchError(
     `node ${stranger.node} belongs to ${
       nameOfCluster(clusterOf(stranger.cluster, stranger.clusterUid))
     }, and the ` +

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { DraftyClient } from "../../../client/mod.ts";
+import { RpcClient } from "../../../client/mod.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import { shownOn } from "../../terminal/word_wrap.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -49,7 +49,7 @@ class Lesson {
   }
 
   async tell(cluster: LocalCluster): Promise<number> {
-    using client = new DraftyClient({ servers: cluster.servers, timeoutMs: PATIENCE_MS, isOneShot: true });
+    using client = new RpcClient({ servers: cluster.servers, timeoutMs: PATIENCE_MS, oneShot: true });
     this.#chapter(
       "Three nodes start, and nobody leads. Each waits five to ten seconds for a leader: which one will stand first?",
     );

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { DraftyClient } from "../../../client/mod.ts";
+import { RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -60,7 +60,7 @@ class Demo {
   }
 
   async tell(): Promise<number> {
-    using client = new DraftyClient({ servers: this.#cluster.servers, timeoutMs: PATIENCE_MS });
+    using client = new RpcClient({ servers: this.#cluster.servers, timeoutMs: PATIENCE_MS });
     try {
       const first = await this.#election();
       await this.#writesAndReads(client);
@@ -98,7 +98,7 @@ class Demo {
     return leader;
   }
 
-  async #writesAndReads(client: DraftyClient): Promise<void> {
+  async #writesAndReads(client: RpcClient): Promise<void> {
     this.#chapter("Writes go through the leader, and count once a majority has them on disk");
     await this.#put(client, "colour", "green");
     const value = await client.get("colour");
@@ -110,7 +110,7 @@ class Demo {
     this.#say(`${WRITES_BEFORE} more, one after the other: ${inMs(median(times))} each (median)`);
   }
 
-  async #loseLeader(client: DraftyClient, leader: Leader): Promise<void> {
+  async #loseLeader(client: RpcClient, leader: Leader): Promise<void> {
     this.#chapter(`kill -9: node ${leader.node}, the leader, is gone without a word`);
     await this.#cluster.end(leader.node, "SIGKILL");
     const { ms } = await timed(() => this.#put(client, "after", "the leader was killed"));
@@ -124,7 +124,7 @@ class Demo {
     this.#say(`${WRITES_WITHOUT} more writes, which node ${leader.node} knows nothing of`);
   }
 
-  async #comeBack(client: DraftyClient, node: number): Promise<void> {
+  async #comeBack(client: RpcClient, node: number): Promise<void> {
     this.#chapter(`Node ${node} comes back with what it had on disk, and catches up`);
     this.#cluster.start(node);
     const { ms } = await timed(() => this.#waitUntil(`node ${node} has caught up`, () => this.#areEqual()));
@@ -177,13 +177,13 @@ class Demo {
 
   // ------------------------------------------------------------------------------------- the steps
 
-  async #put(client: DraftyClient, key: string, value: string): Promise<void> {
+  async #put(client: RpcClient, key: string, value: string): Promise<void> {
     await client.put(key, value);
     this.#acknowledged.set(key, value);
   }
 
   /** Writes pairs. Resolves to the time of each write. */
-  async #putMany(client: DraftyClient, prefix: string, count: number): Promise<number[]> {
+  async #putMany(client: RpcClient, prefix: string, count: number): Promise<number[]> {
     const times: number[] = [];
     for (let i = 1; i <= count; i++) {
       const { ms } = await timed(() => this.#put(client, `${prefix}-${`${i}`.padStart(3, "0")}`, `${i}`));
@@ -192,7 +192,7 @@ class Demo {
     return times;
   }
 
-  async #checkAll(client: DraftyClient): Promise<void> {
+  async #checkAll(client: RpcClient): Promise<void> {
     const decoder = new TextDecoder();
     const found = new Map(
       (await client.data()).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),

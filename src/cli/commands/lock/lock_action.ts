@@ -35,12 +35,12 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
   const signals = new SignalRelay();
   try {
     // Without --wait, a cluster that is not there is an error: the address may be wrong.
-    const holder = await store.holder(name, {
+    const holder = await store.lockHolder(name, {
       signal: signals.asked,
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
     });
     if (holder !== undefined) {
-      io.err(`waits for ${name}: ${printable(holder.value)} has it, with token ${holder.token}\n`);
+      io.err(`waits for ${name}: ${printable(holder.value)} has it, with token ${holder.fencingToken}\n`);
     }
     const held = await store.lock(name, {
       signal: signals.asked,
@@ -53,7 +53,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
   } catch (error) {
     if (signals.exitCode !== undefined) return signals.exitCode;
     if (error instanceof LockBusyError) {
-      const holder = await store.holder(name).catch(() => undefined);
+      const holder = await store.lockHolder(name).catch(() => undefined);
       if (holder !== undefined) {
         throw new LockBusyError(`${name} was not free for ${timeoutMs} ms: ${holder.value} has it`);
       }
@@ -71,7 +71,7 @@ async function runWhileHeld(
   signals: SignalRelay,
 ): Promise<number> {
   const guard = startGuard();
-  const running = new RunningProgram(start({ program, args }, held.token, guard), guard);
+  const running = new RunningProgram(start({ program, args }, held.fencingToken, guard), guard);
   signals.passOnTo((signal) => running.pass(signal));
   let ending: Promise<void> | undefined;
   const end = () => {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClientClosedError, DraftyClient, type ServerAddress } from "../../../client/mod.ts";
+import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { loadClusterConfig } from "../../../config/mod.ts";
 import { type ServingOptions, startNodeWith } from "../../../server/mod.ts";
 import type { NodeEnd, RunningNode } from "../../../node/mod.ts";
@@ -119,7 +119,7 @@ async function startUnlessStopped(
   if (server === undefined) return await startNodeWith(startHttpThread, options);
   const { node, config } = options;
   const platform = nodePlatform(config.tls, config.clusterId, node);
-  using join = new DraftyClient({
+  using join = new RpcClient({
     ...credentials,
     platform,
     insecure: config.isInsecure,

@@ -25,7 +25,7 @@ export interface SimOptions {
   /** How many processes share the seeds. */
   readonly jobs: number;
   readonly nodes: number | undefined;
-  /** Whether the programs use all of `DraftyClient`, with its promises. */
+  /** Whether the programs use all of `RpcClient`, with its promises. */
   readonly hasLibrary: boolean;
   /** Whether a few kinds of faults strike far more often. */
   readonly hasStorm: boolean;

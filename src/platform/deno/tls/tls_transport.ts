@@ -80,7 +80,7 @@ export class TlsDoor implements NodeCertificate {
       return await this.#identity.connect(...place);
     } catch (error) {
       const [, , signal] = place;
-      if (!this.#options.tls.isOptional || signal.aborted) throw error;
+      if (!this.#options.tls.optional || signal.aborted) throw error;
       return await openWithoutTls(...place);
     }
   };

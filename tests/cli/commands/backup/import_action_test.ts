@@ -1,5 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { DraftyClient } from "../../../../src/client/mod.ts";
+import { RpcClient } from "../../../../src/client/mod.ts";
 import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import { runWith } from "../../capture.ts";
@@ -18,7 +18,7 @@ testOnLoopback("a line that names a database never sets a plain key", async () =
     assertEquals(exitCode, 2, err);
     assertStringIncludes(err, `line 1 has db "${db}"`);
   }
-  using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 20_000 });
+  using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
   assertEquals((await client.data()).length, 1);
   assertEquals(await client.get("colour"), new TextEncoder().encode("green"));
 });

@@ -5,7 +5,7 @@ import { LOCK_DATABASE } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { linesOf } from "../../../../src/cli/terminal/lines.ts";
 import { storeOf } from "../../../../src/cli/commands/client/store_access.ts";
-import { DraftyClient, encodeV8, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
+import { encodeV8, RpcClient, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
 import { encodeTupleKey, prefixRangeOf } from "../../../../src/encodings/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { eventually } from "../../../chaos/waiting.ts";
@@ -21,7 +21,7 @@ function drafty(args: readonly string[]) {
 class Fixture implements AsyncDisposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
   readonly cluster = new LocalCluster(this.folder, 3, drafty);
-  readonly client = new DraftyClient({ servers: this.cluster.servers, timeoutMs: 20_000 });
+  readonly client = new RpcClient({ servers: this.cluster.servers, timeoutMs: 20_000 });
 
   constructor() {
     for (const { address } of this.cluster.nodes) this.cluster.start(address.id);

@@ -48,7 +48,7 @@ certTest("drafty cert makes what a node takes, in files that nobody else can rea
     ...nodeFiles(dir),
     cert: `${dir}/node-{node}.pem`,
     key: `${dir}/node-{node}.key`,
-    isOptional: false,
+    optional: false,
   });
   const { endsMs } = readCredentials(nodeFiles(dir), NODE_1, Date.now());
   assertEquals(Math.round((endsMs - Date.now()) / 86_400_000), 365);

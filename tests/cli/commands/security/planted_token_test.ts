@@ -6,7 +6,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { createPrivateKey } from "node:crypto";
 import { TlsFiles } from "../../../../bench/tls_files.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient } from "../../../../src/client/mod.ts";
+import { RpcClient } from "../../../../src/client/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { pause } from "../../../node/loopback.ts";
 import { permitted, run } from "../../capture.ts";
@@ -75,7 +75,7 @@ Deno.test({
       for (const { address } of cluster.nodes) cluster.start(address.id);
       const [node] = cluster.nodes;
       assert(node !== undefined);
-      using client = new DraftyClient({
+      using client = new RpcClient({
         servers: cluster.servers,
         token,
         tls: { ca: tls.ca },

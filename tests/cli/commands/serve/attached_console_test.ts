@@ -4,7 +4,7 @@ import { TlsFiles } from "../../../../bench/tls_files.ts";
 import { FEATURE_LEVELS } from "../../../../packraft/mod.ts";
 import { clusterToml } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { killAll, processTree } from "../../../../src/cli/commands/lock/process_tree.ts";
-import { DraftyClient } from "../../../../src/client/mod.ts";
+import { RpcClient } from "../../../../src/client/mod.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { programCommand, shellLine } from "../../../chaos/program.ts";
 import { permitted } from "../../capture.ts";
@@ -30,7 +30,7 @@ class NodeTerminal implements AsyncDisposable {
   readonly #terminal: Deno.ChildProcess;
   readonly #keys: WritableStreamDefaultWriter<Uint8Array>;
   readonly #reading: Promise<void>;
-  readonly client: DraftyClient;
+  readonly client: RpcClient;
   shown = "";
 
   /** What the terminal's shell does, with the node's command in the place of NODE. */
@@ -49,7 +49,7 @@ class NodeTerminal implements AsyncDisposable {
     }).spawn();
     this.#keys = this.#terminal.stdin.getWriter();
     this.#reading = this.#read();
-    this.client = new DraftyClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
+    this.client = new RpcClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
   }
 
   type(text: string): Promise<void> {

@@ -5,7 +5,7 @@
 import { assertEquals, assertExists, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { clusterToml } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
-import { DraftyClient, OutcomeUnknownError, type ServerAddress } from "../../../../src/client/mod.ts";
+import { OutcomeUnknownError, RpcClient, type ServerAddress } from "../../../../src/client/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { eventually, PATIENCE_MS, sleep } from "../../../chaos/waiting.ts";
 import { permitted } from "../../capture.ts";
@@ -174,7 +174,7 @@ signalTest("a node whose files may not grow refuses writes, and lives on", isAll
   // The program that runs it would be ended too, by the files of its cache.
   await using node = new Node(["sh", "-c", `ulimit -f 512; trap '' XFSZ; exec "$@"`, "sh"]);
   await node.until(/ to leader/);
-  using client = new DraftyClient({ servers: [node.server], timeoutMs: 60_000 });
+  using client = new RpcClient({ servers: [node.server], timeoutMs: 60_000 });
   const value = new Uint8Array(60_000);
   await client.put("key 0", value);
   await assertRejects(

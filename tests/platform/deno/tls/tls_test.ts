@@ -32,8 +32,8 @@ import { run } from "../../../http/kv_clients.ts";
 import { processProblem, testOnProcesses } from "../../../chaos/registration.ts";
 import { voteRequestFrame } from "../../../packraft/peer_packets.ts";
 
-const TLS = { clusterId: CLUSTER, tls: { ca: "", isOptional: false } };
-const BOTH = { clusterId: CLUSTER, tls: { ca: "", isOptional: true } };
+const TLS = { clusterId: CLUSTER, tls: { ca: "", optional: false } };
+const BOTH = { clusterId: CLUSTER, tls: { ca: "", optional: true } };
 const NO_TLS = { clusterId: CLUSTER, tls: undefined };
 
 function nodeNamed(node: number, cluster = CLUSTER): CertifiedName {

@@ -7,12 +7,7 @@
  *
  * @module
  */
-import {
-  ClientError,
-  DraftyClient,
-  type DraftyClientOptions,
-  type ServerAddress,
-} from "../../../../client/mod.ts";
+import { ClientError, type ClientOptions, RpcClient, type ServerAddress } from "../../../../client/mod.ts";
 import { LatencyHistogram } from "./latencies.ts";
 import { Pace } from "./rate_limiter.ts";
 
@@ -50,20 +45,20 @@ export function leastConnectionsFor(inflight: number): number {
   return Math.ceil(inflight / WRITES_PER_CLIENT);
 }
 
-/** The clients of a load. Each has one connection, or with `isOneShot` a new one for each request. */
+/** The clients of a load. Each has one connection, or with `oneShot` a new one for each request. */
 export class LoadClients implements Disposable {
-  readonly all: readonly DraftyClient[];
+  readonly all: readonly RpcClient[];
 
   /** @param more says who the clients are, to a cluster that wants to know */
   constructor(
     servers: readonly ServerAddress[],
     count: number,
-    isOneShot = false,
-    more: Pick<DraftyClientOptions, "token" | "platform" | "insecure"> = {},
+    oneShot = false,
+    more: Pick<ClientOptions, "token" | "platform" | "insecure"> = {},
   ) {
     this.all = Array.from(
       { length: count },
-      () => new DraftyClient({ ...more, servers, timeoutMs: TIMEOUT_MS, isOneShot }),
+      () => new RpcClient({ ...more, servers, timeoutMs: TIMEOUT_MS, oneShot }),
     );
   }
 
@@ -136,7 +131,7 @@ export async function runLoad({ all }: LoadClients, options: LoadOptions): Promi
   const fromMs = startMs + warmUpSeconds * 1_000;
   const endMs = fromMs + seconds * 1_000;
 
-  async function loop(client: DraftyClient, number: number): Promise<void> {
+  async function loop(client: RpcClient, number: number): Promise<void> {
     const key = new Key();
     let isPut = work === "put" || (work === "mixed" && number % 2 === 0);
     for (let beganMs = performance.now(); beganMs < endMs;) {
@@ -193,7 +188,7 @@ export async function preload(
   let [begun, written] = [0, 0];
   let isOver = false;
   const ticks = onTick && setInterval(() => onTick(written), TICK_MS);
-  const loop = async (client: DraftyClient) => {
+  const loop = async (client: RpcClient) => {
     const key = new Key();
     while (begun < keys && !isOver) {
       key.set(begun++);
