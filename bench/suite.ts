@@ -5,7 +5,7 @@
  *                     [--entries 1000000] [--keys 1000000] [--kills 50] [--seeds 200] [--list]
  *
  * The results go to `bench/results/DATE.json` and, as tables, to a Markdown file beside it; the tables are printed too.
- * What is under way goes to stderr. `docs/benchmarks.md` says what each figure means.
+ * What is under way goes to stderr. `docs/internals/benchmarks.md` says what each figure means.
  *
  * @module
  */

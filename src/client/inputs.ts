@@ -1,6 +1,7 @@
 /**
  * Checks keys, values and other bytes from callers against the limits of the wire. Bytes are not copied: a copy would
- * cost a small put about a quarter of its time (docs/decisions/0018). So the caller must not change them during the
+ * cost a small put about a quarter of its time (docs/internals/design/client.md). So the caller must not change them
+ * during the
  * call.
  *
  * @module

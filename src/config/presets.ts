@@ -16,7 +16,7 @@ export type Preset =
   };
 
 export const PRESETS = {
-  /** These values were measured: `docs/decisions/0019-an-idle-cluster-costs-little.md`. */
+  /** These values were measured: `docs/internals/design/replication.md`. */
   production: { heartbeatMs: 90, lingerMs: 3_000, hasConsole: false, logsMessages: false, isPolite: false },
   /** Slow enough to read along: one heartbeat a second, and time to bet on the next leader. */
   classroom: {

@@ -15,7 +15,7 @@
  *
  * Each identity has its own table, and a write only ever reads, changes or evicts sessions in that table. The last two
  * limits apply to the sum of all tables, but an identity below its equal share may exceed them: otherwise the first
- * identity to reach a limit would leave the others without deduplication (decision 0004).
+ * identity to reach a limit would leave the others without deduplication (docs/internals/design/client.md).
  *
  * A sequence belongs to one write: another one that comes with it is refused, never answered with the first one's result.
  *

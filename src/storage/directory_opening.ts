@@ -319,7 +319,7 @@ export function recallOf(
   { isRejoining }: Pick<OpenOptions, "isRejoining">,
 ): Recall {
   // What is left looks like a copy, or like an empty disk. But such nodes would go on together, or begin a cluster,
-  // without writes that they have answered (decision 0061).
+  // without writes that they have answered (docs/internals/design/storage.md).
   if (missingSegment !== undefined) return "lost";
   if (!log.hasHardState && !hasSnapshot && damage === undefined) return "new";
   if (damage !== undefined || isRejoining === true) return "lost";

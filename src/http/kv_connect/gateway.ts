@@ -37,7 +37,10 @@ const DATA_VERSIONS = ["2", "3"];
  * quarter dearer, and Deno itself keeps almost this much for each answer that is not taken.
  */
 const SHORT_ANSWER_BYTES = 16 * 1024;
-/** What a watch takes, even of a key without a value. Three quarters of it are in Deno's server (decision 0064). */
+/**
+ * What a watch takes, even of a key without a value. Three quarters of it are in Deno's server
+ * (docs/internals/design/http.md).
+ */
 const WATCH_BYTES = 64 * 1024;
 /** The room for watches, in shares. One share would hold only 512 of them. */
 const WATCH_SHARES = 8;

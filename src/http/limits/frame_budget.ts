@@ -1,5 +1,5 @@
 /**
- * Limits the frames of watches that have not left (decision 0064).
+ * Limits the frames of watches that have not left (docs/internals/design/http.md).
  *
  * Deno takes 64 KiB of each watch whether its client reads or not, and does not tell which watch has stalled. But for a
  * whole connection we know what its watches have handed over, and what has left. The difference counts.

@@ -1,5 +1,6 @@
 /**
- * What Deno's server holds for one connection, as far as the relay and the handler can tell (decision 0063).
+ * What Deno's server holds for one connection, as far as the relay and the handler can tell
+ * (docs/internals/design/http.md).
  *
  * In HTTP/1.1 that server reads on while it answers, and keeps it all. So the relay stops when a client is too far ahead.
  * In HTTP/2 it must go on, because a client says there how much of its answers it takes. So the streams are counted.

@@ -1,8 +1,9 @@
 /**
  * Waits until Deno's server has read what was written to it.
  *
- * That server does not tell, and a timer proves nothing: a busy Deno rings many before it looks at its sockets (decision
- * 0058). But when a byte that was written later has come through another pair, it has looked.
+ * That server does not tell, and a timer proves nothing: a busy Deno rings many before it looks at its sockets (see
+ * docs/internals/design/scheduling.md). But when a byte that was written later has come through another pair, it has
+ * looked.
  *
  * @module
  */

@@ -3,7 +3,7 @@
  *
  * That server reads whatever comes, and keeps much of it: all that follows a request of HTTP/1.1, and each empty frame of
  * HTTP/2. Our code sees none of it, and no timer rings meanwhile. So the server never gets the socket of a client. It
- * gets one end of a pair, and a gate says how much may enter the other end (decision 0060).
+ * gets one end of a pair, and a gate says how much may enter the other end (docs/internals/design/http.md).
  *
  *     client ──▶ socket ──▶ gate ──▶ near ══▶ far ──▶ Deno's server
  *     client ◀── socket ◀─────────── near ◀══ far ◀──

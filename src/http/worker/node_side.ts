@@ -3,7 +3,7 @@
  *
  * Deno's server works off all that has come on all connections before a timer rings. Some of that, like the pings of
  * HTTP/2, never reaches our code, so no budget can bound it. In the node's own thread, 200 strangers kept a leader from
- * its heartbeats for most of a second (decision 0052).
+ * its heartbeats for most of a second (docs/internals/design/http.md).
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Refuses the versions of Deno on which a node is known to fail (decision 0053).
+ * Refuses the versions of Deno on which a node is known to fail (docs/internals/decisions/runtime-versions.md).
  *
  * @module
  */

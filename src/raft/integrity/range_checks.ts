@@ -15,7 +15,7 @@
  * So one message can use up a 32nd of all numbers, and the next can use up no more: what one server believes below the
  * bound, all others believe too. Only in the last 2^32 numbers before the bound could one server move on to numbers
  * that the others refuse, before they have heard of the step in between. No flipped bit leads there from a number that
- * a cluster reaches. docs/decisions/0015 says what this does not cover.
+ * a cluster reaches. docs/internals/design/storage.md says what this does not cover.
  *
  * @module
  */

@@ -21,7 +21,8 @@ const ABSURD: readonly number[] = [
 const LARGE: readonly number[] = [2 ** 47, 2 ** 46, 2 ** 40, 2 ** 32, 2 ** 31, 2 ** 20];
 
 /**
- * In these fields a number makes a promise. One that could be true is believed, and does harm (decision 0015). So they
+ * In these fields a number makes a promise. One that could be true is believed, and does harm
+ * (docs/internals/design/storage.md). So they
  * get only absurd numbers.
  */
 const PROMISES: readonly string[] = [

@@ -94,7 +94,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "last-segment-not-missed",
     summary: "a node whose last segment was removed takes what is left for its whole log",
-    origin: "drafty, before decision 0061",
+    origin: "drafty, before it detected missing segments",
     hooks: () => ({
       disk: (disk) => {
         const lock = disk.lock.bind(disk);

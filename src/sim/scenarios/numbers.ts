@@ -56,7 +56,7 @@ export const NUMBER_SCENARIOS = [
     says:
       "whichever number of a message is damaged, and in whichever role a node takes it in, the cluster goes on: " +
       "it elects, commits and hands over",
-    source: "decision 0015: one message with the term 2^53-3 ended a cluster for good",
+    source: "docs/internals/design/storage.md: one message with the term 2^53-3 ended a cluster for good",
     settings: { spares: 1, snapshotChunkBytes: 40, segmentBytes: 2_000, keptLogBytes: 0 },
   }, (c) => {
     c.elect();
@@ -91,7 +91,7 @@ export const NUMBER_SCENARIOS = [
   scenario("last-term", {
     nodes: 3,
     says: "a term that no cluster can have reached is not believed, for no election could follow it",
-    source: "decision 0015",
+    source: "docs/internals/design/storage.md",
     stresses: /goes from leader to follower/,
   }, (c) => {
     c.elect(1);

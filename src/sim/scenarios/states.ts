@@ -38,7 +38,7 @@ export const STATE_SCENARIOS = [
   scenario("wrong-follower", {
     nodes: 3,
     says: "a follower whose state differs from that of the majority is told so, and stops",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     stresses: STOPS,
   }, (c) => {
     beginAlike(c);
@@ -54,7 +54,7 @@ export const STATE_SCENARIOS = [
   scenario("late-verdict", {
     nodes: 3,
     says: "a follower that has made its state anew does not stop for what was said of the state before",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     stresses: STOPS,
   }, (c) => {
     beginAlike(c);
@@ -71,7 +71,7 @@ export const STATE_SCENARIOS = [
   scenario("wrong-leader", {
     nodes: 3,
     says: "a leader whose state differs from that of its followers stops, and they go on",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     stresses: STOPS,
   }, (c) => {
     beginAlike(c);
@@ -84,7 +84,7 @@ export const STATE_SCENARIOS = [
   scenario("wrong-learner", {
     nodes: 1,
     says: "a new member whose state differs gets no vote: it stops, and the only voter leads on",
-    source: "decision 0049",
+    source: "docs/internals/design/membership.md",
     settings: { spares: 1 },
     stresses: STOPS,
   }, (c) => {
@@ -103,7 +103,7 @@ export const STATE_SCENARIOS = [
   scenario("two-states-two-voters", {
     nodes: 3,
     says: "if two states differ and the third is gone, the leader stops and calls nobody wrong",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     stresses: STOPS,
   }, (c) => {
     beginAlike(c);
@@ -121,7 +121,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     says:
       "a node that was wrong, and is sound again by a snapshot, does not outvote its leader with the next wrong one",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
     stresses: STOPS,
   }, (c) => {
@@ -141,7 +141,7 @@ export const STATE_SCENARIOS = [
   scenario("wrong-and-no-room", {
     nodes: 3,
     says: "a wrong state is found though the snapshot that would replace it finds no room",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
     stresses: STOPS,
   }, (c) => {
@@ -159,7 +159,7 @@ export const STATE_SCENARIOS = [
     nodes: 5,
     says:
       "while links break and leaders change, two wrong states are found, and no other node is called wrong",
-    source: "decision 0013",
+    source: "docs/internals/design/storage.md",
     settings: { keys: 2 },
     stresses: STOPS,
   }, (c) => {

@@ -1,4 +1,7 @@
-/** A server that knows that the end of its log is gone. Its storage calls that "lost" (decision 0061). */
+/**
+ * A server that knows that the end of its log is gone. Its storage calls that "lost"
+ * (docs/internals/design/storage.md).
+ */
 import { assertEquals } from "@std/assert";
 import type { Recall } from "../../../src/raft/mod.ts";
 import { Forgetful, MOVED, toldOf } from "../forgetful.ts";
