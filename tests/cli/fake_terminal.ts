@@ -1,6 +1,7 @@
 /**
  * A terminal on which a test types, and what it shows.
  */
+import { stripVTControlCharacters } from "node:util";
 import type { Terminal } from "../../src/cli/terminal/terminal.ts";
 
 export class TypedTerminal implements Terminal {
@@ -56,5 +57,12 @@ export class TypedTerminal implements Terminal {
       }
       await new Promise<void>((resolve) => this.#wakers.push(resolve));
     }
+  }
+
+  /** Like `until`, but also waits for the end of that line, and returns the line as it appears on screen. */
+  async untilLine(fragment: string): Promise<string> {
+    await this.until(fragment);
+    await this.until("\n");
+    return stripVTControlCharacters(this.shown.slice(0, this.#seen).trimEnd().split(/[\r\n]/).at(-1) ?? "");
   }
 }

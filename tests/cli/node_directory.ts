@@ -90,3 +90,11 @@ export function copyInPlace(path: string): void {
   Deno.mkdirSync(path, { mode: 0o700 });
   for (const { name, bytes } of files) Deno.writeFileSync(`${path}/${name}`, bytes, { mode: 0o600 });
 }
+
+/** Replaces what varies between runs: the parent directory of `path`, timestamps and cluster uids. */
+export function normalize(text: string, path: string): string {
+  return text.replaceAll(path.slice(0, path.lastIndexOf("/")), "DATA")
+    .replace(/\d{4}-?\d\d-?\d\dT[\d:.]+Z/g, "TIME")
+    .replace(/-?[\d.]+ (µs|ms|s|min)\b/g, "DURATION")
+    .replace(/\b(?!(ab){16})[0-9a-f]{32}\b/g, "UID");
+}

@@ -11,23 +11,24 @@ import { sourceFiles, tidyTest } from "../tidy/source_files.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const HOST = "127.0.0.1";
+/** The warning that the HTTP worker could not start. */
+const NO_WORKER = /"level":"warn".*\bHTTP\b/;
 
 testOnProcesses("the service runs a node with nothing more than it needs", async () => {
-  assertNotMatch(await logOfService(""), /has no thread/);
+  assertNotMatch(await logOfService(""), NO_WORKER);
 });
 
 testOnProcesses(
   "a node that may not read its program serves HTTP without a thread, and says what it lacks",
   async () => {
-    assertMatch(
-      await logOfService("--deny-read=drafty.js"),
-      /has no thread .* add \S+drafty\.js to --allow-read/,
-    );
+    const log = await logOfService("--deny-read=drafty.js");
+    assertMatch(log, NO_WORKER);
+    assertMatch(log, /drafty\.js.*--allow-read/);
   },
 );
 
 testOnProcesses("the service runs a node whose data lies behind a link", async () => {
-  assertNotMatch(await logOfService("", { isLinked: true }), /has no thread/);
+  assertNotMatch(await logOfService("", { isLinked: true }), NO_WORKER);
 });
 
 /** Runs the service with these further flags for Deno, uses it, and stops it. */

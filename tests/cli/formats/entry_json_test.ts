@@ -10,11 +10,19 @@ import {
   valueOfJson,
 } from "../../../src/cli/formats/entry_json.ts";
 import { typedValue, valueAlone, valueJson, valueLine } from "../../../src/cli/formats/value_syntax.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/entry_json.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const NO_OPTIONS = { values: new Map<string, string>() };
 
 function entryOf(key: Uint8Array, stored: EncodedValue, more: { expiresAtMs?: number; ttlMs?: number } = {}) {
   return new Entry({ key, ...stored, version: 7, expiresAtMs: 0, ttlMs: 0, lease: 0, ...more });
+}
+
+function assertInvalid(name: string, parse: () => unknown): void {
+  golden(name, assertThrows(parse, UsageError).message);
 }
 
 Deno.test("a pair comes back from its line of JSON as it was", () => {
@@ -58,7 +66,9 @@ Deno.test("unreadable, circular and exponentially large values get a bounded pre
     assertEquals(valueAlone(entry), valueLine(entry));
     return [valueLine(entry), valueJson(entry)];
   };
-  assertEquals(shown(OF_DENO), ["(4 bytes, no preview available)", { v8: "ff0f5c01" }]);
+  const [placeholder, bytes] = shown(OF_DENO);
+  golden("no-preview", `${placeholder}`);
+  assertEquals(bytes, { v8: "ff0f5c01" });
   const doubled = encodeV8(DOUBLED);
   const [preview, json] = shown(doubled);
   assertEquals([`${preview}`.length, json], [10_001, { v8: doubled.toHex() }]);
@@ -73,20 +83,11 @@ Deno.test("unreadable, circular and exponentially large values get a bounded pre
 });
 
 Deno.test("a line that is no pair is refused, with its number and what one looks like", () => {
-  const refuse = (text: string, hint: string) =>
-    assertThrows(() => valueOfJson(objectOf(text, "line 3"), "line 3"), UsageError, hint);
-  refuse("{", "line 3 is no JSON");
-  refuse("[1]", 'as in {"key":"colour","value":"green"}');
-  refuse('{"key":"k"}', "line 3 has no value");
-  refuse('{"value":"a","u64":"1"}', "line 3 has value and u64");
-  refuse('{"value":7}', 'give text or {"hex":"00ff"}');
-  refuse('{"u64":"-1"}', "give 0 to 18446744073709551615");
-  assertThrows(() => lifetimeOfJson({ ttl_ms: 0 }, "line 3"), UsageError, "line 3: ttl_ms is 0");
-  assertThrows(
-    () => lifetimeOfJson({ expires_at: "soon" }, "line 3"),
-    UsageError,
-    "line 3: expires_at is soon",
-  );
+  for (const text of ["{", "[1]", '{"key":"k"}', '{"value":"a","u64":"1"}', '{"value":7}', '{"u64":"-1"}']) {
+    assertInvalid(text, () => valueOfJson(objectOf(text, "line 3"), "line 3"));
+  }
+  assertInvalid("zero-ttl", () => lifetimeOfJson({ ttl_ms: 0 }, "line 3"));
+  assertInvalid("invalid-expiry", () => lifetimeOfJson({ expires_at: "soon" }, "line 3"));
 });
 
 Deno.test("what is typed is bytes under a plain key, and text under a tuple, unless --as says otherwise", () => {
@@ -101,10 +102,10 @@ Deno.test("what is typed is bytes under a plain key, and text under a tuple, unl
   assertEquals(shown(typedValue(as("json"), "", '{"a": [1]}')), ["v8", '{"a":[1]}', '{"a":[1]}']);
   assertEquals(shown(typedValue(as("u64"), "shop", "7")), ["u64", "7", "7"]);
   assertEquals(shown({ value: encodeV8(new Map([["a", 1]])), encoding: "v8" })[1], 'Map { "a" => 1 }');
-  assertThrows(() => typedValue(as("u64"), "", "many"), UsageError, "many is no number of 64 bits");
-  assertThrows(() => typedValue(as("json"), "", "{"), UsageError, "the value is no JSON");
-  assertThrows(() => typedValue(as("xml"), "", "x"), UsageError, "give text, json, bytes or u64");
-  assertThrows(() => typedValue(NO_OPTIONS, "shop", new Uint8Array([0xff])), UsageError, "--as bytes");
+  assertInvalid("as-u64", () => typedValue(as("u64"), "", "many"));
+  assertInvalid("as-json", () => typedValue(as("json"), "", "{"));
+  assertInvalid("as-unknown", () => typedValue(as("xml"), "", "x"));
+  assertInvalid("invalid-utf8", () => typedValue(NO_OPTIONS, "shop", new Uint8Array([0xff])));
 });
 
 Deno.test("a pair that goes with a lease says so: no file can keep it alive", () => {
@@ -127,26 +128,17 @@ Deno.test("keys with different NaNs stay different keys", () => {
     keys.map((bytes) => ({ space: "shop", bytes })),
   );
   assertEquals(written[0], [{ number: "NaN" }]);
-  assertThrows(
-    () => keyOfJson({ tuple: "77" }, "shop", "line 1"),
-    UsageError,
-    "line 1: the key 77 is no tuple",
-  );
+  assertInvalid("invalid-tuple", () => keyOfJson({ tuple: "77" }, "shop", "line 1"));
 });
 
 Deno.test("bad hex digits of tuple or v8 are shown as they were given", () => {
-  const advice = 'is "zz"; give pairs of hex digits';
-  assertThrows(() => keyOfJson({ tuple: "zz" }, "shop", "line 1"), UsageError, `line 1: tuple ${advice}`);
-  assertThrows(() => valueOfJson({ v8: "zz" }, "line 1"), UsageError, `line 1: v8 ${advice}`);
+  assertInvalid("tuple-hex", () => keyOfJson({ tuple: "zz" }, "shop", "line 1"));
+  assertInvalid("v8-hex", () => valueOfJson({ v8: "zz" }, "line 1"));
 });
 
 Deno.test("a key or a value that cannot be encoded is refused with its line, and is no internal error", () => {
   const deep = Array.from({ length: 1_001 }).reduce((inner) => [inner], []);
-  assertThrows(() => valueOfJson({ json: deep }, "line 3"), UsageError, "line 3: Value is nested too deeply");
-  assertThrows(() => valueOfJson({ u64: "x" }, "line 3"), UsageError, "line 3: x is no number of 64 bits");
-  assertThrows(
-    () => keyOfJson([{ bigint: "9".repeat(700) }], "shop", "line 3"),
-    UsageError,
-    "line 3: BigUint",
-  );
+  assertInvalid("too-deep", () => valueOfJson({ json: deep }, "line 3"));
+  assertInvalid("invalid-u64", () => valueOfJson({ u64: "x" }, "line 3"));
+  assertInvalid("bigint-too-large", () => keyOfJson([{ bigint: "9".repeat(700) }], "shop", "line 3"));
 });

@@ -3,6 +3,10 @@ import fc from "../../../tools/fast_check.ts";
 import { encodeTupleKey, type KeyPart } from "../../../src/client/mod.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { keyText, typedKey, typedKeys } from "../../../src/cli/formats/key_syntax.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/key_syntax.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const encoder = new TextEncoder();
 
@@ -36,18 +40,18 @@ Deno.test("every tuple can be typed as it is shown", () => {
 });
 
 Deno.test("what is no key is refused with what would be one", () => {
-  const refusals: [given: ReturnType<typeof given>, word: string, hint: string][] = [
-    [given(), '["users"', "--native"],
-    [given(), "[null]", '{"bigint":"7"}'],
-    [given(), '[{"hex":"0"}]', '{"hex":"00ff"}'],
-    [given(), "[9007199254740993]", '{"bigint":"..."}'],
-    [given({ db: "shop" }), "colour", `give '["colour"]'`],
-    [given({ db: "shop" }, "native"), "colour", "exclude each other"],
-  ];
-  for (const [options, word, hint] of refusals) {
-    assertThrows(() => typedKey(options, word), UsageError, hint);
+  const cases = [
+    ["invalid-json", given(), '["users"'],
+    ["null-part", given(), "[null]"],
+    ["invalid-hex", given(), '[{"hex":"0"}]'],
+    ["unsafe-integer", given(), "[9007199254740993]"],
+    ["plain-key-in-database", given({ db: "shop" }), "colour"],
+    ["conflicting-options", given({ db: "shop" }, "native"), "colour"],
+  ] as const;
+  for (const [name, options, word] of cases) {
+    golden(name, assertThrows(() => typedKey(options, word), UsageError).message);
   }
-  assertThrows(() => typedKeys(given(), ["a", '["a"]']), UsageError, "in different places");
+  golden("mixed-databases", assertThrows(() => typedKeys(given(), ["a", '["a"]']), UsageError).message);
 });
 
 Deno.test("a key in a database that is no tuple is shown as its bytes", () => {

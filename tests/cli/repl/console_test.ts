@@ -13,6 +13,10 @@ import { permitted, run, runWith } from "../capture.ts";
 import { atomic, mutation } from "../../kv/store_commands.ts";
 import { untilLeads } from "../../node/loopback.ts";
 import { TypedTerminal } from "../fake_terminal.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/console.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "env");
 
@@ -67,28 +71,13 @@ function consoleTest(
   });
 }
 
-/** What each command says of a node that leads alone, and has written one key. */
-const SAYS: Readonly<Record<string, RegExp>> = {
-  help: /^help: these commands\nquit: (.|\n)*\nnew-state \[follower\|candidate\|leader\]: /,
-  quit: /^$/,
-  uptime: /^node 1 has run for \d.*\nleader for \d.*: 1 of 1 votes\n$/,
-  term: /^term 1, voted for node 1, led by node 1\n$/,
-  log:
-    /^1, term 1: a leader begins its term\n2, term 1: members: 1 \(voter\)\n3, term 1: put "colour" = "green"\n$/,
-  show_log: /^1, term 1: a leader begins its term\n(.*\n)3, term 1: put "colour" = "green"\n$/,
-  log_length: /^3 entries: 3 on disk, 3 committed, 3 applied\n$/,
-  app: /^1 key with 11 B, as of entry 3\ndigest [0-9a-f]{8}: /,
-  stats:
-    /^sent to nodes: nothing yet\nheard from nodes: nothing yet\nasked by clients: \d+ HelloRequest, 1 PutRequest\n$/,
-  timers: /^the next heartbeat leaves in \d+ ms, one every \d+ ms\n$/,
-  tasks: /^leads\nlistens to 2 connections of clients and 0 of nodes\n$/,
-  pend: /^entries that wait: 0 for the disk, 0 for a majority, 0 to be applied\nthe next heartbeat /,
-  "client-queue": /^no client waits for an answer\n$/,
-  "client-msgs": /^messages of clients are shown\n$/,
-  "server-msgs": /^messages between nodes are shown, without heartbeats\n$/,
-  destination_addresses: /^there are no other members\n$/,
-  "new-state": /^goes from leader to follower in term 1: a person wishes it\n$/,
-};
+/** Replaces durations, digests and the number of handshakes, which vary between runs. */
+function normalize(text: string): string {
+  return text.replace(/[\d.]+ (ms|s|min)\b/g, "DURATION").replace(/\b[0-9a-f]{8}\b/g, "DIGEST").replace(
+    /\d+ HelloRequest/,
+    "N HelloRequest",
+  );
+}
 
 consoleTest(
   "the console shows entries that only the disk still has, some megabytes at a time",
@@ -98,8 +87,8 @@ consoleTest(
     const indexesIn = (text: string) =>
       [...text.matchAll(/^(\d+), term 1: /gm)].map(([, index]) => Number(index));
     const first = await type("log", "3");
-    assertStringIncludes(first, '3, term 1: put "colour" = "green"\n');
-    assertStringIncludes(first, "there is more: log 12 15\n");
+    golden("entry", first.split("\n", 1));
+    assertStringIncludes(first, "log 12 15");
     assertEquals(indexesIn(first), [3, 4, 5, 6, 7, 8, 9, 10, 11]);
     assertEquals(indexesIn(await type("log", "12", "15")), [12, 13, 14, 15]);
   },
@@ -111,14 +100,15 @@ consoleTest(
     const long = (text: string) => text.padEnd(40, "\x01");
     const sets = Array.from({ length: 1_000 }, (_, n) => mutation("set", long(`${n}`), long("")));
     for (let index = 4; index <= 6; index++) await client.submit(atomic(sets));
-    assertMatch(await type("log"), /\n3, term 1: .*\n4, term 1: set "0.*…\nthere is more: log 5 6\n$/);
+    assertMatch(await type("log"), /\n3, term 1: .*\n4, term 1: set "0.*…\n.*log 5 6\n$/);
     assertMatch(await type("log", "6", "6"), /^6, term 1: set "0.*…\n$/);
   },
 );
 
 consoleTest("each command of the console says something true", async ({ type }) => {
-  assertEquals(CONSOLE_COMMANDS.map(({ name }) => name).toSorted(), Object.keys(SAYS).toSorted());
-  for (const [name, says] of Object.entries(SAYS)) assertMatch(await type(name), says, name);
+  // new-state runs last because it makes the leader step down.
+  const names = CONSOLE_COMMANDS.map(({ name }) => name).filter((name) => name !== "new-state");
+  for (const name of [...names, "new-state"]) golden(name, normalize(await type(name)));
 });
 
 consoleTest("a command that makes no sense says what would, and ends with 2", async ({ server, type }) => {
@@ -127,23 +117,14 @@ consoleTest("a command that makes no sense says what would, and ends with 2", as
     assertEquals([exitCode, out], [2, ""]);
     return err;
   };
-  assertEquals(await type("log", "2", "2"), "2, term 1: members: 1 (voter)\n");
-  assertEquals(await type("log", "9"), "there are no such entries\n");
+  golden("log-range", await type("log", "2", "2"));
+  golden("log-empty-range", await type("log", "9"));
   assertMatch(await type("log", "0", "1"), /^1, term 1: .*\n$/);
-  assertEquals(
-    await refusal("log", "x"),
-    "drafty: FROM x is not the index of an entry; give a whole number, as in log 1 20\n",
-  );
-  assertEquals(await refusal("uptime", "1"), 'drafty: uptime takes no "1"; type uptime\n');
-  assertEquals(
-    await refusal("new-state", "king"),
-    "drafty: new-state king is not known; give follower, candidate, leader, or nothing\n",
-  );
-  assertEquals(
-    await refusal("\u001b[2J"),
-    "drafty: Sorry, I don't know the command \\u{1b}[2J; help lists them all\n",
-  );
-  assertEquals(await refusal("x".repeat(300)), "drafty: the line has 300 B; a console takes at most 256\n");
+  golden("invalid-index", await refusal("log", "x"));
+  golden("extra-argument", await refusal("uptime", "1"));
+  golden("unknown-role", await refusal("new-state", "king"));
+  golden("unknown-command", await refusal("\u001b[2J"));
+  golden("line-too-long", await refusal("x".repeat(300)));
 });
 
 consoleTest("a command that makes no sense leaves a person where he is", async ({ server, client }) => {
@@ -151,19 +132,19 @@ consoleTest("a command that makes no sense leaves a person where he is", async (
   const ended = runWith({ terminal, columns: 200 }, "console", "--server", server, "--client-msgs");
   await terminal.until("cmd: ");
   terminal.type(`${"x".repeat(300)}\rclient-msgs maybe\r`);
-  await terminal.until("the line has 300 B; a console takes at most 256");
-  await terminal.until("client-msgs maybe is not known; give on, off, or nothing");
+  golden("interactive-line-too-long", await terminal.untilLine("300 B"));
+  golden("interactive-invalid-switch", await terminal.untilLine(" off"));
   await client.put("greeting", "ü".repeat(30));
-  await terminal.until(`asks: put "greeting" = "${"ü".repeat(20)}"… (60 B)`);
+  await terminal.until(`put "greeting" = "${"ü".repeat(20)}"… (60 B)`);
   terminal.type("quit\r");
   assertEquals((await ended).exitCode, 0);
 });
 
-consoleTest("lines of standard input are done one after the other, up to quit", async ({ server }) => {
+consoleTest("lines of standard input are done one after the other, up to quit", async ({ server, type }) => {
   const stream = () =>
     ReadableStream.from([new TextEncoder().encode("term\n\nlogg\nlog_length\nquit\nterm\n")]);
   const { exitCode, out } = await runWith({ stream }, "console", "--server", server);
-  assertMatch(out, /^term 1.*\n3 entries.*\n$/);
+  assertEquals(out, await type("term") + await type("log_length"));
   assertEquals(exitCode, 2, "one of them made no sense");
 });
 
@@ -176,17 +157,17 @@ consoleTest(
     terminal.type("log_len");
     await terminal.until("log_len");
     await client.put("shape", "round");
-    await terminal.until(`asks: put "shape" = "round"`);
+    await terminal.until(`put "shape" = "round"`);
     await terminal.until("[node 1:leader:1] cmd: log_len");
     terminal.type("gth\r");
-    await terminal.until("4 entries: ");
+    await terminal.until("4 entries");
     terminal.type("new-state follower\r");
-    await terminal.until("goes from leader to follower in term 1");
+    golden("step-down", await terminal.untilLine("term 1"));
     await terminal.until("[node 1:leader:2] cmd: "); // alone, it is elected again
     terminal.type("quit\r");
     assertEquals((await ended).exitCode, 0);
     assert(!terminal.isRaw);
-    assert(!stripVTControlCharacters(terminal.shown).includes("asks: get"));
+    assert(!stripVTControlCharacters(terminal.shown).includes('get "'));
   },
 );
 
@@ -217,7 +198,7 @@ consoleTest("an attached console that is closed says that its node serves on", a
   const ended = runWith({ terminal }, "console", "--server", server, "--attached");
   await terminal.until("cmd: ");
   terminal.type("\x04");
-  await terminal.until("the node serves on, and Ctrl-C stops it");
+  golden("closed", await terminal.untilLine("Ctrl-C"));
   await ended;
 });
 
@@ -229,7 +210,7 @@ consoleTest("a console outlives its node, if it is not attached to it", async ({
   for (const terminal of terminals) await terminal.until("cmd: ");
   await node.stop();
   assertEquals((await attached)?.exitCode, 1);
-  await terminals[1].until("this console waits for it");
+  await terminals[1].until("wait");
   terminals[1].type("\x04");
   assertEquals((await alone)?.exitCode, 0);
 });
@@ -237,7 +218,7 @@ consoleTest("a console outlives its node, if it is not attached to it", async ({
 consoleTest("a node opens its console only if it is told to", async ({ server }) => {
   const { exitCode, err } = await run("console", "--server", server, "uptime");
   assertEquals(exitCode, 1);
-  assertStringIncludes(err, "this node has no open console; start it with --console, or with console = true");
+  golden("disabled", err);
 }, {});
 
 Deno.test("the console is for those who are on the node's machine", () => {

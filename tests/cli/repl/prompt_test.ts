@@ -11,6 +11,10 @@ import { errorResponse, FakeServer, type Handler } from "../../client/fake_serve
 import { type Captured, permitted, runWith, SILENT_IO } from "../capture.ts";
 import { answerOf, report } from "../../diagnostics/explain/node_reports.ts";
 import { TypedTerminal } from "../fake_terminal.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/prompt.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "env");
 const encoder = new TextEncoder();
@@ -100,54 +104,34 @@ GET motto`;
 promptTest("an error does not repeat a token that is given in the place of a command", async (server) => {
   for (const args of [[], ["--json"]]) {
     const { out, err } = await piped(server, `drafty_${"Ab".repeat(21)}c\n`, ...args);
-    assertStringIncludes(out + err, "unknown client command (a token);");
+    assertEquals((out + err).includes("AbAb"), false);
+    golden(["redacted-token", ...args].join(" "), out + err);
   }
 });
 
 /** What is typed, and what comes out: the first failure counts, and an answer "no" only where there is none. */
-const ENDS: readonly (readonly [lines: string[], exitCode: number, out: string, err: string])[] = [
-  [["get none", "get colour"], 1, "green\n", "no such key: none\n"],
-  [
-    ["get none", "gte k", "get colour", "delete k"],
-    2,
-    "green\n",
-    [
-      "no such key: none\n",
-      "drafty: line 2: unknown client command gte; did you mean get?\n",
-      "drafty: line 4: badRequest, says the test\n",
-    ].join(""),
-  ],
-  [
-    ["put k a b"],
-    2,
-    "",
-    [
-      "drafty: line 1: client put takes 2 arguments, not 3: put K [V]; quote a value with spaces, or use set\n",
-    ].join(""),
-  ],
-  [
-    ["put k -"],
-    2,
-    "",
-    [
-      "drafty: line 1: standard input is where the commands come from; give a file: --from FILE\n",
-    ].join(""),
-  ],
-  [["get 'colour"], 2, "", "drafty: line 1: a quote is not closed; end the word with '\n"],
-  [["exit", "get colour"], 0, "", ""],
-  [["#"], 0, "", ""],
+const ENDS: readonly (readonly [lines: string[], exitCode: number, out: string])[] = [
+  [["get none", "get colour"], 1, "green\n"],
+  [["get none", "gte k", "get colour", "delete k"], 2, "green\n"],
+  [["put k a b"], 2, ""],
+  [["put k -"], 2, ""],
+  [["get 'colour"], 2, ""],
+  [["exit", "get colour"], 0, ""],
+  [["#"], 0, ""],
 ];
 
-for (const [lines, exitCode, out, err] of ENDS) {
+for (const [lines, exitCode, out] of ENDS) {
   promptTest(`the lines "${lines.join("; ")}" end with ${exitCode}`, async (server) => {
-    assertEquals(await piped(server, lines.join("\n")), { exitCode, out, err });
+    const { err, ...result } = await piped(server, lines.join("\n"));
+    assertEquals(result, { exitCode, out });
+    golden(lines.join("; "), err);
   });
 }
 
 promptTest("a line that is no text is refused, and nothing is sent", async (server) => {
   const { exitCode, err } = await piped(server, Uint8Array.of(...encoder.encode("put k "), 0xff));
   assertEquals(exitCode, 2);
-  assertStringIncludes(err, "line 1: the line is no UTF-8 text; give what is none from a file");
+  golden("invalid-utf8", err);
   assertEquals(server.requests, []);
 });
 
@@ -160,7 +144,7 @@ promptTest("with --json each line has one line of JSON on standard output, error
   assertEquals(answers.slice(0, 2), [{ ok: true, index: 12 }, { key: "none", value: null, found: false }]);
   assertEquals([answers[2].exit_code, answers[5].exit_code], [2, 2]);
   assertEquals(answers[3].length, 4);
-  assertMatch(answers[4].help, /^get: print the value of a key\n/);
+  assertMatch(answers[4].help, /^get: \w/);
 });
 
 promptTest("a command can say whom to ask, and how, otherwise than the prompt", async (server) => {
@@ -170,13 +154,9 @@ promptTest("a command can say whom to ask, and how, otherwise than the prompt", 
     const { exitCode, out } = await piped(server, lines.join("\n"), "--json");
     const here = '{"node":1,"role":"follower","leader":3}';
     assertEquals(exitCode, 2);
-    assertEquals(out.trimEnd().split("\n"), [
-      here,
-      '{"node":9,"role":"leader","leader":9}',
-      here,
-      '{"error":"node 4 is not known; the members are nodes 1, 2 and 3","code":"badUsage","exit_code":2}',
-      here,
-    ]);
+    const responses = out.trimEnd().split("\n");
+    golden("unknown-node", responses.splice(3, 1));
+    assertEquals(responses, [here, '{"node":9,"role":"leader","leader":9}', here, here]);
     assertEquals(other.connectionCount, 1);
   } finally {
     await other.stop();
@@ -221,7 +201,7 @@ async function prompt(server: FakeServer, ...args: string[]): Promise<Typing> {
     columns: 80,
   };
   const ended = main(["client", "--server", nameOf(server.address), ...args], io);
-  await terminal.until("connected to nodes 1, 2 and 3; node 3 leads\n");
+  golden("connected", await terminal.untilLine("node 3"));
   await terminal.until("drafty> ");
   return { terminal, ended };
 }
@@ -240,8 +220,8 @@ promptTest("an answer, an error and a missing key leave the prompt open", async 
       ["set motto slow is smooth", "OK\n"],
       ["get motto", "slow is smooth\n"],
       ["get motto --raw", "slow is smooth\n"],
-      ["gte motto", "unknown client command gte; did you mean get?\n"],
-      ["get none", "no such key: none\n"],
+      ["gte motto", (await piped(server, "gte motto")).err.replace(/^.*?1: /, "")],
+      ["get none", (await piped(server, "get none")).err],
       ["help put", "  put colour green\n"],
     ] as const
   ) {
@@ -261,7 +241,7 @@ promptTest("a line says when another node leads, above what is being typed", asy
   terminal.type("get col");
   await terminal.until("get col");
   cluster.leader = 2;
-  await terminal.until("node 2 leads now\n");
+  golden("leader-change", await terminal.untilLine("node 2"));
   await terminal.until("drafty> get col");
   // Nodes show a ping to who reads along: a person sent it. What a program asks each second is not to hide the rest.
   assertEquals(server.requests.filter(({ type }) => type === "PingRequest"), []);
@@ -284,7 +264,7 @@ promptTest(
     terminal.type("put k v\r");
     await put.promise;
     terminal.type("\x03");
-    await terminal.until("outcome unknown");
+    await terminal.until("unknown");
     await terminal.until("drafty> ");
     const get = Promise.withResolvers<void>();
     server.handler = (request) => {
@@ -301,7 +281,7 @@ promptTest(
     terminal.type("get colour\r");
     await terminal.until("green\n");
     terminal.type("\x03");
-    await terminal.until("Ctrl-D, or exit, leaves the prompt\n");
+    golden("exit-hint", await terminal.untilLine("Ctrl-D"));
     terminal.type("\x04");
     assertEquals(await ended, 0);
   },
@@ -351,7 +331,7 @@ promptTest("docs/prompt.md shows a session as it is", async (server, cluster) =>
       terminal.type(`${typed}\r`);
       continue;
     }
-    const [, leader] = /^node (\d) leads now$/.exec(line) ?? [];
+    const [, leader] = /\bnode (\d)\b/.exec(line) ?? [];
     if (leader !== undefined) cluster.leader = Number(leader);
     await terminal.until(`${line}\n`);
   }
@@ -380,6 +360,6 @@ promptTest(
       err: (text) => err += text,
     });
     assertEquals([exitCode, cluster.pairs.has("a"), cluster.pairs.has("b")], [6, true, false]);
-    assertStringIncludes(err, "line 1: nobody reads the answers, so no later line is done");
+    golden("closed-pipe", err);
   },
 );

@@ -2,6 +2,10 @@ import { assertEquals, assertThrows } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { quoted, splitWords } from "../../../src/cli/repl/tokenizer.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/tokenizer.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** What is typed, and the words that are meant. */
 const LINES: readonly (readonly [line: string, words: string[]])[] = [
@@ -25,7 +29,7 @@ for (const [line, words] of LINES) {
 }
 
 Deno.test("a quote that is not closed is an error that says how to close it", () => {
-  assertThrows(() => splitWords(`put k 'two words`), UsageError, "end the word with '");
+  golden("unclosed-quote", assertThrows(() => splitWords(`put k 'two words`), UsageError).message);
 });
 
 Deno.test("what is quoted is one word again, with either quote", () => {

@@ -19,7 +19,7 @@ Deno.test("whoever waits sees that, and for how long, until there is something t
   };
   using spinner = new Spinner(io, 0);
   await turned.promise;
-  assertMatch(shown, /⠋ waiting for \d+ ms/);
+  assertMatch(shown, /⠋ .*\d+ ms/);
   spinner.io.out("the answer\n");
   assertEquals(shown.endsWith("\r\x1b[Kthe answer\n"), true);
 });

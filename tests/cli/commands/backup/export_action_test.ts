@@ -1,7 +1,10 @@
-import { assertEquals } from "@std/assert";
 import { momentOf } from "../../../../src/cli/commands/backup/export_action.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/export_action.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("an export names one version only if all of it has that version", () => {
-  assertEquals(momentOf(["07", "07"]), "as of version 07");
-  assertEquals(momentOf(["07", "08", "09"]), "each database as of a version of its own, from 07 to 09");
+  golden("one-version", momentOf(["07", "07"]));
+  golden("several-versions", momentOf(["07", "08", "09"]));
 });

@@ -1,8 +1,12 @@
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { RpcClient } from "../../../../src/client/mod.ts";
 import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import { runWith } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/import_action.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnLoopback("a line that names a database never sets a plain key", async () => {
   await using cluster = new HttpCluster(1);
@@ -16,7 +20,7 @@ testOnLoopback("a line that names a database never sets a plain key", async () =
   for (const [db, key] of [["shop", "colour"], ["", ["colour"]]]) {
     const { exitCode, err } = await importing({ db, key, value: "red" });
     assertEquals(exitCode, 2, err);
-    assertStringIncludes(err, `line 1 has db "${db}"`);
+    golden(`key-mismatch db="${db}"`, err);
   }
   using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
   assertEquals((await client.data()).length, 1);
@@ -33,14 +37,11 @@ testOnLoopback("--db renames the one database of a backup, and does not mix seve
   };
   const backup = async () => (await client("", "export", "--everything", "-")).out;
   await client("", "put", '["name"]', "a blog", "--db", "blog");
-  assertEquals((await client(await backup(), "import", "-", "--db", "shop")).out, "imported 1 pair\n");
+  golden("renamed-database", (await client(await backup(), "import", "-", "--db", "shop")).out);
   await client("", "put", '["name"]', "a shop", "--db", "shop");
   const before = await backup();
   const { exitCode, err } = await client(before, "import", "-", "--db", "blog");
   assertEquals(exitCode, 2);
-  assertStringIncludes(
-    err,
-    "--db blog does not choose a database, but would mix all 2 of the input into one",
-  );
+  golden("several-databases", err);
   assertEquals(await backup(), before);
 });

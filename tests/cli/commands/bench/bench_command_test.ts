@@ -12,7 +12,11 @@ import { blockOf, jsonOfFigures, tableOf } from "../../../../src/cli/commands/be
 import { connectTableOf } from "../../../../src/cli/commands/bench/connect_bench.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../../../chaos/program.ts";
-import { permitted, run, SILENT_IO } from "../../capture.ts";
+import { failureText, permitted, run, SILENT_IO } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/bench_command.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const JSON_KEYS = [
@@ -27,48 +31,30 @@ const JSON_KEYS = [
   "ratio_to_limit",
 ];
 
-const MISTAKES: readonly (readonly [args: string, line: string])[] = [
-  ["--putt", "unknown option --putt; did you mean --put?"],
-  ["--in-flight 16", "unknown option --in-flight; did you mean --inflight?"],
-  ["now", 'unexpected "now"; bench takes options only'],
-  ["--inflight 0", "--inflight 0 is not a whole number from 1 to 16384"],
-  ["--inflight 1,,2", "--inflight  is not a whole number from 1 to 16384"],
-  ["--inflight 1e3", "--inflight 1e3 is not a whole number from 1 to 16384"],
-  ["--inflight", "--inflight needs a value: --inflight N[,N...]"],
-  ["--connections 0", "--connections 0 is not a whole number from 1 to 1024"],
-  [
-    "--put --inflight 16,4096 --connections 2",
-    "--connections 2 is too few for 4096 writes in flight, of which one carries 1024; give at least 4",
-  ],
-  ["--value-bytes 1048577", "--value-bytes 1048577 is not a whole number from 0 to 1048576"],
-  ["--keys 0", "--keys 0 is not a whole number from 1 to 100000000"],
-  [
-    "--seconds 0",
-    "--seconds 0 is not a number of seconds from 0.1 to 86400; give one such as 5 or 0.5",
-  ],
-  [
-    "--seconds 5s",
-    "--seconds 5s is not a number of seconds from 0.1 to 86400; give one such as 5 or 0.5",
-  ],
-  [
-    "--server 127.0.0.1:9001,nowhere",
-    "--server nowhere is not an address; give HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001",
-  ],
-  ["--put --put", "--put is given twice; give it once"],
-  [
-    "--connect --server 127.0.0.1:9001",
-    "--server does not go with --connect, which has its own nodes, clients and loads; leave one out",
-  ],
-  [
-    "--connect --get",
-    "--get does not go with --connect, which has its own nodes, clients and loads; leave one out",
-  ],
-  ["--connect --value-bytes 65537", "--value-bytes 65537 is not a whole number from 0 to 65536"],
+const USAGE_ERRORS = [
+  "--putt",
+  "--in-flight 16",
+  "now",
+  "--inflight 0",
+  "--inflight 1,,2",
+  "--inflight 1e3",
+  "--inflight",
+  "--connections 0",
+  "--put --inflight 16,4096 --connections 2",
+  "--value-bytes 1048577",
+  "--keys 0",
+  "--seconds 0",
+  "--seconds 5s",
+  "--server 127.0.0.1:9001,nowhere",
+  "--put --put",
+  "--connect --server 127.0.0.1:9001",
+  "--connect --get",
+  "--connect --value-bytes 65537",
 ];
 
-for (const [args, line] of MISTAKES) {
-  Deno.test(`drafty bench ${args}: exit 2 and a line that says what is wrong`, async () => {
-    assertEquals(await run("bench", ...args.split(" ")), { exitCode: 2, out: "", err: `drafty: ${line}\n` });
+for (const args of USAGE_ERRORS) {
+  Deno.test(`drafty bench ${args} is a usage error`, async () => {
+    golden(`bench ${args}`, failureText(await run("bench", ...args.split(" ")), 2));
   });
 }
 
@@ -128,7 +114,7 @@ Deno.test({
         out += text;
       }
       assertEquals([(await child.status).code, (await complaints).join("")], [130, ""]);
-      assertStringIncludes(out, "three nodes on this machine");
+      assertStringIncludes(out, folder);
       assertEquals([...Deno.readDirSync(folder)], []);
     });
   },
@@ -138,29 +124,9 @@ Deno.test("what drafty bench prints for people has the figures, a picture and th
   const figures = figuresOf([0.5, 1, 1, 1, 2, 40]);
   const limits = { syncMs: 0.15, exchangeMs: 0.1 };
   const workload = { work: "put", inflight: 16, connections: 4 } as const;
-  assertEquals(
-    blockOf(figures, workload, limits),
-    `put, 16 in flight over 4 connections
-  12,346/s   p50 1.00 ms   p90 40.0 ms   p99 40.0 ms   max 40.0 ms   2 errors
-  p50 is 4.0 times the machine's limit
-  the first error: no answer in 10000 ms
-  0.500 ms │█████████████▍ 16.7 %
-  0.700 ms │
-   1.00 ms │████████████████████████████████████████ 50.0 %
-   1.50 ms │
-   2.00 ms │█████████████▍ 16.7 %
-   3.00 ms │
-   5.00 ms │
-   7.00 ms │
-   10.0 ms │
-   15.0 ms │
-   20.0 ms │
-   30.0 ms │█████████████▍ 16.7 %
-
-`,
-  );
+  golden("histogram", blockOf(figures, workload, limits));
   const table = tableOf([{ figures, workload }], limits, { columns: undefined, isColourful: false });
-  assertMatch(table, /^put +16 +4 +12,346 +1\.00 ms .* 2 +4\.0$/m);
+  golden("table", table);
 });
 
 Deno.test("the --json of a load that nothing answered has null for what cannot be said", () => {

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import {
   type ClientRequest,
   type ClientResponse,
@@ -8,7 +8,19 @@ import {
 import { nameOf } from "../../../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../client/fake_server.ts";
 import { main } from "../../../../src/cli/main.ts";
-import { type Captured, permitted, run, runWith, SILENT_IO } from "../../capture.ts";
+import {
+  type Captured,
+  failureText,
+  permitted,
+  run,
+  runWith,
+  SILENT_IO,
+  successText,
+} from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/client_command.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 const encoder = new TextEncoder();
@@ -80,8 +92,8 @@ function client(server: FakeServer, ...args: string[]): Promise<Captured> {
   return run("client", "--server", nameOf(server.address), "--timeout", "2s", ...args);
 }
 
-/** What is typed after `drafty client`, and what comes out. */
-const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: string, err?: string])[] = [
+/** Output that scripts depend on. */
+const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: string])[] = [
   [["put", "k", "v"], 0, "OK\n"],
   [["--json", "put", "k", "v"], 0, '{"ok":true,"index":12}\n'],
   [["set", "k", "v", "w"], 0, "OK\n"],
@@ -89,11 +101,8 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
   [["get", "9"], 0, "two\nlines \\ é\n"],
   [["get", "10", "--json"], 0, '{"key":"10","value":"ten","found":true}\n'],
   [["get", "binary", "--json"], 0, '{"key":"binary","value":{"hex":"ff0041"},"found":true}\n'],
-  [["get", "none"], 1, "", "no such key: none\n"],
   [["get", "none", "--json"], 1, '{"key":"none","value":null,"found":false}\n'],
-  [["delete", "k"], 0, "deleted\n"],
   [["delete", "k", "--json"], 0, '{"ok":true,"index":13,"found":true}\n'],
-  [["delete", "none"], 1, "", "no such key: none\n"],
   [["data"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["show"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["ls"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
@@ -111,24 +120,31 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
     0,
     '{"key":{"hex":"ff0041"},"value":{"hex":"ff0041"},"found":true}\n',
   ],
-  [["get", "\\xff\\x00A"], 1, "", "no such key: \\\\xff\\\\x00A\n"],
-  [
-    ["get", "--escaped", "a\\b"],
-    2,
-    "",
-    "drafty: a\\b has a backslash that begins no escape; give \\xNN, \\n, \\t, \\r or \\\\\n",
-  ],
-  [["del", "k"], 0, "deleted\n"],
-  [["delete", "none"], 1, "", "no such key: none\n"],
-  [["ping"], 0, "pong from node 2, leader; node 2 leads\n"],
   [["ping", "--json"], 0, '{"node":2,"role":"leader","leader":2}\n'],
-  [["put", "", "v"], 2, "", "drafty: key has 0 B; give 1 to 2070\n"],
-  [["get", "--", "--json"], 1, "", "no such key: --json\n"],
 ];
 
-for (const [args, exitCode, out, err = ""] of COMMANDS) {
+for (const [args, exitCode, out] of COMMANDS) {
   netTest(`drafty client ${args.join(" ")}: exit ${exitCode}`, async (server) => {
-    assertEquals(await client(server, ...args), { exitCode, out, err });
+    assertEquals(await client(server, ...args), { exitCode, out, err: "" });
+  });
+}
+
+const MESSAGES = {
+  "get none": 1,
+  "get \\xff\\x00A": 1,
+  "get --escaped a\\b": 2,
+  "get -- --json": 1,
+  "delete k": 0,
+  "del k": 0,
+  "delete none": 1,
+  "ping": 0,
+  "put  v": 2, // an empty key
+};
+
+for (const [command, exitCode] of Object.entries(MESSAGES)) {
+  netTest(`drafty client ${command}: exit ${exitCode}`, async (server) => {
+    const result = await client(server, ...command.split(" "));
+    golden(command, exitCode === 0 ? successText(result) : failureText(result, exitCode));
   });
 }
 
@@ -169,10 +185,8 @@ netTest("client put takes bytes from standard input or a file, as they are", asy
 
   const huge = () => new Uint8Array(MAX_VALUE_BYTES + 1);
   const { exitCode, err } = await runWith({ input: huge }, "client", ...options, "put", "k", "-");
-  assertEquals([exitCode, err], [
-    2,
-    "drafty: standard input holds more than a value may have, 1048576 B; give less\n",
-  ]);
+  assertEquals(exitCode, 2);
+  golden("value-too-large", err);
   assertEquals(server.requests.length, 2);
 });
 
@@ -183,7 +197,7 @@ netTest(
     const save = (path: string, value: Uint8Array) => void saved.push([path, value]);
     const get = (...args: string[]) =>
       runWith({ save }, "client", "--server", nameOf(server.address), "get", ...args, "--out", "f");
-    assertEquals(await get("binary"), { exitCode: 0, out: "f: 3 B\n", err: "" });
+    golden("saved-to-file", successText(await get("binary")));
     assertEquals((await get("binary", "--json")).out, '{"key":"binary","file":"f","bytes":3,"found":true}\n');
     assertEquals((await get("none")).exitCode, 1);
     assertEquals(saved, [["f", BINARY], ["f", BINARY]]);
@@ -228,28 +242,23 @@ netTest("client --guid is the id of the write, with dashes or without", async (s
 netTest("client says on standard error where it is redirected to", async (server) => {
   const follower = new FakeServer(() => server.redirectTo(2));
   try {
-    assertEquals(await client(follower, "put", "k", "v"), {
-      exitCode: 0,
-      out: "OK\n",
-      err: "redirecting to node 2\n",
-    });
+    const { exitCode, out, err } = await client(follower, "put", "k", "v");
+    assertEquals([exitCode, out], [0, "OK\n"]);
+    golden("redirect", err);
   } finally {
     await follower.stop();
   }
 });
 
 netTest("client tells no leader, unreachable and unknown apart, all with exit 8", async (server) => {
-  const brief = (...args: string[]) => run("client", "--timeout", "1s", ...args);
-  const noLeader = await brief("--server", nameOf(server.address), "put", "k", "v");
-  assertEquals(noLeader.exitCode, 8);
-  assertStringIncludes(noLeader.err, "drafty: no leader after 1 s");
-  const unreachable = await brief("--server", nameOf(refusingAddress()), "put", "k", "v");
-  assertEquals(unreachable.exitCode, 8);
-  assertStringIncludes(unreachable.err, "drafty: cannot reach the cluster after 1 s");
+  const put = async (address: string) => {
+    const result = await run("client", "--json", "--timeout", "1s", "--server", address, "put", "k", "v");
+    return JSON.parse(failureText(result, 8)).code;
+  };
+  assertEquals(await put(nameOf(server.address)), "noLeader");
+  assertEquals(await put(nameOf(refusingAddress())), "unreachable");
   server.handler = () => "silence";
-  const unknown = await brief("--server", nameOf(server.address), "put", "k", "v");
-  assertEquals(unknown.exitCode, 8);
-  assertStringIncludes(unknown.err, "outcome unknown");
+  assertEquals(await put(nameOf(server.address)), "outcomeUnknown");
 }, () => errorResponse("noLeader"));
 
 /** A configuration of nodes 1 and 2: one does not run, the other does. */
@@ -290,10 +299,7 @@ netTest(
       assert(request?.type === "GetRequest");
       assertEquals(request.key, bytes("1"));
       const absent = await run("client", "--config", config, "ping", "7");
-      assertEquals([absent.exitCode, absent.err], [
-        3,
-        `drafty: ${config}: there is no node 7; its nodes are 1, 2\n`,
-      ]);
+      golden("unknown-node", failureText(absent, 3).replaceAll(config, "CONFIG"));
     }),
 );
 
@@ -332,10 +338,7 @@ netTest("a number names a member, too, that came after the configuration was wri
     const asked = await run("client", "--config", config, "4", "get", "10");
     assertEquals([asked.exitCode, asked.out, asked.err], [0, "ten\n", ""]);
     const unknown = await run("client", "--config", config, "5", "get", "10");
-    assertEquals([unknown.exitCode, unknown.err], [
-      3,
-      `drafty: ${config}: there is no node 5; its only node is 1\n`,
-    ]);
+    golden("unknown-member", failureText(unknown, 3).replaceAll(config, "CONFIG"));
   } finally {
     Deno.removeSync(config);
     await later.stop();

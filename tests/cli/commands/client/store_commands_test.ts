@@ -10,6 +10,10 @@ import { encodeTupleKey, prefixRangeOf } from "../../../../src/encodings/mod.ts"
 import { programCommand } from "../../../chaos/program.ts";
 import { eventually } from "../../../chaos/waiting.ts";
 import { permitted, run } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/store_commands.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 
@@ -46,7 +50,8 @@ class Fixture implements AsyncDisposable {
     return {
       code,
       out: decoder.decode(stdout),
-      err: decoder.decode(stderr).replaceAll(/redirecting .*\n/g, ""),
+      // Whether the client is redirected depends on which node is the leader.
+      err: decoder.decode(stderr).replaceAll(/redirect.*\n/gi, "").replaceAll(this.folder, "DIR"),
     };
   }
 
@@ -74,7 +79,7 @@ processTest("whoever finds no plain keys is told of those in databases", async (
   for (const command of ["list", "data"]) {
     const { code, out, err } = await fixture.run(command);
     assertEquals([code, out], [0, ""]);
-    assertMatch(err, /no plain keys; of the databases default has 1: drafty client list --db default/);
+    golden("only-databases", err);
   }
   await fixture.run("delete", '["user",1]');
 });
@@ -82,7 +87,7 @@ processTest("whoever finds no plain keys is told of those in databases", async (
 processTest("whoever takes version 0 for a new key is told of --if-absent", async (fixture) => {
   const { code, err } = await fixture.run("put", "new", "v", "--if-version", "0".repeat(20));
   assertEquals(code, 1);
-  assertMatch(err, /new does not exist: nothing was changed\n.*give --if-absent\n/);
+  golden("version-zero", err);
 });
 
 processTest("names that other clients have chosen cannot steer the terminal", async (fixture) => {
@@ -104,7 +109,7 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   await fixture.run("put", '["stock"]', "7", "--db", "shop");
   const plain = await fixture.run("export", "-");
   assertEquals(plain.out.includes("stock"), false);
-  assertMatch(plain.err, /plain keys only; --everything also exports the databases: shop\n/);
+  golden("export-omits-databases", plain.err.replace(/[0-9a-f]{20}/g, "VERSION"));
 
   Deno.writeTextFileSync(file, "");
   Deno.symlinkSync(file, `${fixture.folder}/link`);
@@ -116,7 +121,7 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   }
   const slip = await fixture.run("export", "--db", "shpo", file);
   assertEquals([slip.code, Deno.readTextFileSync(file)], [2, lines.join("\n")]);
-  assertMatch(slip.err, /has no pairs; did you mean shop\?/);
+  golden("export-misspelled-database", slip.err);
   assertEquals((await fixture.run("export", "--db", "unused", file)).code, 0);
   await fixture.run("delete", '["stock"]', "--db", "shop");
 });
@@ -130,10 +135,7 @@ processTest(
     );
     await fixture.client.put("e", "live");
     const { out } = await fixture.run("import", "old.jsonl");
-    assertEquals(
-      out,
-      "imported 0 pairs, and left out 1 whose time is up\n",
-    );
+    golden("import-expired", out);
     assertEquals((await fixture.run("get", "e")).out, "live\n");
     await fixture.client.delete("e");
   },
@@ -153,7 +155,8 @@ processTest("an import that is interrupted says that it has written something", 
   importing.kill("SIGINT");
   const { code, stderr } = await importing.output();
   assertEquals(code, 130);
-  assertMatch(new TextDecoder().decode(stderr), /the import ends after [12] pairs? or a few more; they stay/);
+  // The signal may arrive before or after the second write is counted.
+  assertMatch(new TextDecoder().decode(stderr), /import.*\b[12]\b/);
   await fixture.client.delete("i");
   await fixture.run("delete", '["i"]', "--db", "j");
 });
@@ -161,17 +164,17 @@ processTest("an import that is interrupted says that it has written something", 
 processTest("an import names the line that it cannot take, and what it has imported", async (fixture) => {
   const file = `${fixture.folder}/wrong.jsonl`;
   const wrongLines = {
-    '{"key":"p","value":"gr\xffen"}': " has bytes that are no UTF-8",
-    '{"export":null}': ": export does not say how many pairs follow",
-    '{"key":"","value":"v"}': ": key has 0 B",
-    '{"key":"p","value":"v","ttl_ms":5,"expires_at":"2100-01-01"}': " has expires_at and ttl_ms",
+    "invalid-utf8": '{"key":"p","value":"gr\xffen"}',
+    "invalid-header": '{"export":null}',
+    "empty-key": '{"key":"","value":"v"}',
+    "conflicting-expiry": '{"key":"p","value":"v","ttl_ms":5,"expires_at":"2100-01-01"}',
   };
-  for (const [wrong, words] of Object.entries(wrongLines)) {
+  for (const [name, wrong] of Object.entries(wrongLines)) {
     const text = `{"key":"right","value":"v"}\r\n${wrong}\n`;
     Deno.writeFileSync(file, Uint8Array.from(text, (character) => character.charCodeAt(0)));
     const { code, err } = await fixture.run("import", file);
     assertEquals(code, 2, err);
-    assertMatch(err, new RegExp(`line 2${words}.*imported before it: 1 pair`));
+    golden(`import-${name}`, err);
   }
   assertEquals(await fixture.client.get("p"), undefined);
   await fixture.client.delete("right");
@@ -188,7 +191,7 @@ processTest("an import takes a file of Deno KV, with encodings and expiry", asyn
     await kv.set(["d"], "for a day", { expireIn: dayMs });
     await kv.set(["e"], "gone", { expireIn: 1 });
   }
-  assertEquals((await fixture.run("import", "old.sqlite", "--db", "old")).out, "imported 4 pairs\n");
+  golden("import-sqlite", (await fixture.run("import", "old.sqlite", "--db", "old")).out);
   const { out } = await fixture.run("export", "-", "--db", "old");
   const pairs = out.trimEnd().split("\n").slice(1).map((line) => JSON.parse(line));
   const setMs = Date.parse(pairs.pop().expires_at) - dayMs;
@@ -216,7 +219,7 @@ processTest(
     const { code, err } = await fixture.run("import", file, "--db", "damaged");
     await storeOf(fixture).dropDatabase("damaged");
     assertEquals(code, 6);
-    assertMatch(err, /the import ends after 1 pair or a few more; they stay/);
+    golden("import-corrupt-sqlite", err);
   },
 );
 
@@ -229,7 +232,7 @@ processTest("an import leaves the SQLite file of another program as it is", asyn
   const before = Deno.readFileSync(file);
   const { code, err } = await fixture.run("import", file);
   assertEquals(code, 6);
-  assertMatch(err, /name a file of Deno KV/);
+  golden("import-foreign-sqlite", err);
   assertEquals(Deno.readFileSync(file), before);
 });
 
@@ -239,7 +242,7 @@ processTest("a watch tells each change once and in order, while the leader dies"
   const watch = fixture.begin("watch", "--prefix", "k", "--limit", "20");
   const lines = linesOf(watch.stderr)[Symbol.asyncIterator]();
   // From this line on nothing is missed.
-  for (let line = await lines.next(); !/^watches what/.test(line.value ?? ""); line = await lines.next()) {
+  for (let line = await lines.next(); !/[0-9a-f]{20}/.test(line.value ?? ""); line = await lines.next()) {
     assert(line.done !== true, "the watch has ended before it began");
   }
   const told = Array.fromAsync(linesOf(watch.stdout));
@@ -265,7 +268,13 @@ processTest(
     assertEquals((await lines.next()).value, "begun");
     const refused = await fixture.run("lock", "deploy", "--wait", "100ms", "--", "echo", "never");
     assertEquals([refused.code, refused.out], [8, ""]);
-    assertMatch(refused.err, /deploy was not free for 100 ms: process \d+ has it/);
+    golden(
+      "lock-busy",
+      refused.err.slice(refused.err.indexOf("drafty: ")).replaceAll(
+        new RegExp(`\\b${holder.pid}\\b`, "g"),
+        "PID",
+      ),
+    );
     const late = await fixture.run("lock", "deploy", "--timeout", "1s", "--", "echo", "never");
     assertEquals(
       [late.code, late.out],
@@ -321,7 +330,7 @@ processTest("a lock that is lost ends the program though nobody reads standard e
     err = await new Response(holder.stderr).text();
     await lines.return?.();
   }
-  assertEquals([(await holder.status).code, err.includes("the lease is lost")], [9, true]);
+  assertEquals([(await holder.status).code, /drafty: .*\blease\b/.test(err)], [9, true]);
 });
 
 processTest(

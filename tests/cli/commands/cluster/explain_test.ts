@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Member } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
@@ -7,7 +7,7 @@ import { silenceAt } from "../../../../src/diagnostics/explain/unreachable_reaso
 import { programCommand } from "../../../chaos/program.ts";
 import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
-import { assertSpelling, permitted } from "../../capture.ts";
+import { assertSpelling, failureText, permitted } from "../../capture.ts";
 import { run } from "../../patient_capture.ts";
 import {
   answerOf,
@@ -18,6 +18,10 @@ import {
   voters,
 } from "../../../diagnostics/explain/node_reports.ts";
 import { pause } from "../../../node/loopback.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/explain.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 const real = await permitted("net", "read", "write", "run");
@@ -62,12 +66,6 @@ function netTest(sentence: string, fn: () => Promise<void>): void {
   Deno.test({ name: named(sentence), ignore: !isAllowed, fn });
 }
 
-const SENTENCES = [
-  "Node 1 leads term 3, for 2 min: it got 2 of 3 votes.",
-  "Node 3 has been silent for 5.0 s and does not answer at ADDRESS (nothing listens there); it lags by 7 entries: it has everything up to entry 50.",
-  "Node 2 follows and has everything up to entry 57.",
-];
-
 function reportOf(node: number): NodeReport {
   return node === 1
     ? leader({ followers: [follower(2), follower(3, { silentMs: 5_000, matchIndex: 50 })] })
@@ -80,14 +78,7 @@ netTest(
     withNodes(reportOf, async ({ servers, config, missing }) => {
       const { exitCode, out, err } = await run("explain", "--config", config, "--timeout", "1s");
       assertEquals([exitCode, err], [0, ""]);
-      assertEquals(
-        out,
-        [
-          ...SENTENCES,
-          "Node 7 is in the configuration file, but is no member of the cluster.",
-          "Nothing waits.\n",
-        ].join("\n").replace("ADDRESS", nameOf(missing)),
-      );
+      golden("cluster", out.replaceAll(nameOf(missing), "ADDRESS"));
       for (const { requests } of servers) {
         // Once more after the wait for the others: what was told before it is old. The status names the cluster.
         assertEquals(requests.map(({ type }) => type), ["ExplainRequest", "ExplainRequest", "StatusRequest"]);
@@ -102,9 +93,9 @@ netTest(
       const address = servers[1]?.address ?? missing;
       const { exitCode, out } = await run("explain", "--server", nameOf(address), "--timeout", "1s");
       assertEquals(exitCode, 0);
-      assertEquals(out, [...SENTENCES, "Nothing waits.\n"].join("\n").replace("ADDRESS", nameOf(missing)));
+      golden("discovered-cluster", out.replaceAll(nameOf(missing), "ADDRESS"));
       const one = await run("explain", "--server", nameOf(address), "--timeout", "1s", "--node", "2");
-      assertStringIncludes(one.out, "Node 2 follows node 1 in term 3, and heard from it 12 ms ago.\n");
+      golden("follower", one.out);
       const same = await run("client", "--server", nameOf(address), "--timeout", "1s", "explain", "2");
       assertEquals(same, one);
     }),
@@ -116,19 +107,9 @@ netTest(
     withNodes(reportOf, async ({ config }) => {
       const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "--node", "2");
       assertEquals(exitCode, 0);
-      assertEquals(out.split("\n"), [
-        "Node 2 follows node 1 in term 3, and heard from it 12 ms ago.",
-        "It has been a follower for 2 min: node 1 leads term 3.",
-        "Its log ends at entry 57, all of it on its disk; it is committed up to 57 and applied up to 57.",
-        "Node 1 leads term 3, for 2 min: it got 2 of 3 votes.",
-        "Node 2 follows and has everything up to entry 57.",
-        "",
-      ]);
+      golden("follower", out);
       const unknown = await run("explain", "--config", config, "--timeout", "1s", "--node", "9");
-      assertEquals([unknown.exitCode, unknown.err], [
-        2,
-        "drafty: --node 9 is not known; give one of 1, 2, 3, 7\n",
-      ]);
+      golden("unknown-node", failureText(unknown, 2));
     }),
 );
 
@@ -139,7 +120,7 @@ netTest(
       const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "--json");
       assertEquals(exitCode, 0);
       const { sentences, nodes } = JSON.parse(out);
-      assertEquals(sentences[0], SENTENCES[0]);
+      golden("leader", sentences[0]);
       assertEquals(nodes.map(({ node }: { node: number }) => node), [1, 2, 3, 7]);
       assertEquals(nodes[2], {
         node: 3,
@@ -179,7 +160,7 @@ netTest(
       }
       for (const command of [["explain"], ["client", "explain"]]) {
         const { out } = await run(...command, "--config", config, "--timeout", "10ms");
-        assertEquals(out.split("\n")[0], SENTENCES[0]);
+        golden("leader", out.split("\n")[0] ?? "");
       }
     }),
 );
@@ -205,17 +186,11 @@ netTest(
     withNodes(reportOf, async ({ config }) => {
       const nodes = Deno.readTextFileSync(config);
       const [uid, other] = ["0123456789abcdef0123456789abcdef", "f".repeat(32)];
-      const refusal = (meant: string) => ({
-        exitCode: 7,
-        out: "",
-        err: `drafty: node 1 belongs to cluster "drafty" (uid ${uid}), and the configuration is for ` +
-          `cluster ${meant}; correct its addresses, or its [cluster]\n`,
-      });
       for (const command of [["explain"], ["explain", "--node", "9"], ["client", "explain"]]) {
         Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${nodes}`);
-        assertEquals(await run(...command, "--config", config), refusal('"shop"'));
+        golden("wrong-cluster-id", failureText(await run(...command, "--config", config), 7));
         Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${other}"\n${nodes}`);
-        assertEquals(await run(...command, "--config", config), refusal(`"drafty" (uid ${other})`));
+        golden("wrong-cluster-uid", failureText(await run(...command, "--config", config), 7));
       }
       Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${uid}"\n${nodes}`);
       assertEquals((await run("explain", "--config", config)).exitCode, 0);
@@ -224,10 +199,9 @@ netTest(
 
 netTest("explain exits with 8 when no node answers", async () => {
   const address = nameOf(refusingAddress());
-  const line =
-    `No node answers at ${address} (nothing listens there): start the nodes, or check the addresses.`;
   const people = await run("explain", "--server", address, "--timeout", "1s");
-  assertEquals(people, { exitCode: 8, out: "", err: `drafty: ${line}\n` });
+  const line = failureText(people, 8).slice("drafty: ".length, -1);
+  golden("unreachable", people.err.replaceAll(address, "ADDRESS"));
   const { exitCode, out } = await run("explain", "--server", address, "--timeout", "1s", "--json");
   assertEquals(exitCode, 8);
   assertEquals(JSON.parse(out), {
@@ -248,13 +222,8 @@ netTest("silenceAt() tells why there is no answer", async () => {
 });
 
 netTest("explain refuses what makes no sense", async () => {
-  const mistakes = [
-    [["explain", "2"], 'unexpected "2"; explain takes no arguments, a node is --node 2'],
-    [["explain", "--node", "0"], "--node 0 is not a node number; give 1 to 65535"],
-  ] as const;
-  for (const [args, line] of mistakes) {
-    assertEquals(await run(...args), { exitCode: 2, out: "", err: `drafty: ${line}\n` });
-  }
+  golden("positional-node", failureText(await run("explain", "2"), 2));
+  golden("invalid-node", failureText(await run("explain", "--node", "0"), 2));
 });
 
 Deno.test({
@@ -265,30 +234,35 @@ Deno.test({
   async fn() {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
     const nodes = new LocalCluster(folder, 3, programCommand);
-    const explain = () => run("explain", "--config", `${folder}/cluster.toml`);
+    const config = `${folder}/cluster.toml`;
     try {
       for (const id of [1, 2]) nodes.start(id);
-      const begun = await until(explain, (out) => out.includes("nodes 1 and 2 are there"));
-      assertStringIncludes(begun, "have empty disks, and begin when every voter is there: start node 3.\n");
-      assertMatch(begun, /^Node 3 does not answer at \S+ \(nothing listens there\)\.$/m);
+      const waiting = await explainWhen(config, (reports) => reports.length === 2);
+      golden("bootstrap", waiting.sentences);
       nodes.start(3);
-      const healthy = await until(explain, (out) => out.endsWith("\nNothing waits.\n"));
-      const [, first] = /^Node (\d) leads term \d+, for .*: it got [23] of 3 votes\.$/m.exec(healthy) ?? [];
-      assert(first !== undefined, healthy);
-      await nodes.end(Number(first), "SIGKILL");
-      const second = await until(
-        explain,
-        (out) => /^Node \d leads/.test(out) && !out.startsWith(`Node ${first}`),
+      // Once it has settled, the real cluster ends its explanation like the idle fake one.
+      await withNodes(reportOf, async (fake) => {
+        const idle = (await explainWhen(fake.config, () => true)).sentences.at(-1);
+        await explainWhen(config, (_, sentences) => sentences.at(-1) === idle);
+      });
+      for (const running of [3, 2]) {
+        const { reports, sentences } = await explainWhen(
+          config,
+          (reports) =>
+            reports.length === running && reports.some(({ role }) => role === "leader") &&
+            reports.every(({ role, last_applied }) => role !== "rejoining" && last_applied > 0),
+        );
+        const elected = reports.find(({ role }) => role === "leader");
+        assert(elected);
+        assertMatch(sentences[0] ?? "", new RegExp(`^Node ${elected.node} .*\\b[23] of 3\\b`));
+        assertEquals(sentences.join().includes("ADDRESS"), running < 3, "only a stopped node is unreachable");
+        await nodes.end(elected.node, "SIGKILL");
+      }
+      const { reports: [survivor], sentences: [summary = ""] } = await explainWhen(
+        config,
+        ([only]) => /^pre_?candidate$/i.test(only?.role ?? ""),
       );
-      assertStringIncludes(second, `Node ${first} does not answer at 127.0.0.1:`);
-      const next = /^Node (\d)/.exec(second)?.[1] ?? "";
-      await nodes.end(Number(next), "SIGKILL");
-      const [left] = [1, 2, 3].filter((node) => ![first, next].includes(`${node}`));
-      const leaderless = await until(explain, (out) => out.includes("asks who would vote for it"));
-      assertStringIncludes(
-        leaderless,
-        `Nobody leads: 2 of 3 voters have to reach each other, and only node ${left} answers.\n`,
-      );
+      golden("no-quorum", summary.replace(`node ${survivor?.node}`, "node SURVIVOR"));
     } finally {
       await nodes.killAll();
       Deno.removeSync(folder, { recursive: true });
@@ -296,12 +270,24 @@ Deno.test({
   },
 });
 
-/** What is said as soon as it is what is waited for. */
-async function until(explain: typeof run, isSo: (out: string) => boolean): Promise<string> {
+interface JsonReport {
+  readonly node: number;
+  readonly reachable: boolean;
+  readonly role: string;
+  readonly last_applied: number;
+}
+
+/** Polls `explain --json` until the reports of the reachable nodes satisfy `condition`. */
+async function explainWhen(
+  config: string,
+  condition: (reports: JsonReport[], sentences: string[]) => boolean,
+) {
   let out = "";
   for (const deadlineMs = performance.now() + 20_000; performance.now() < deadlineMs;) {
-    ({ out } = await explain());
-    if (isSo(out)) return out;
+    out = (await run("explain", "--config", config, "--json")).out.replace(/127\.0\.0\.1:\d+/g, "ADDRESS");
+    const { nodes, sentences }: { nodes: JsonReport[]; sentences: string[] } = JSON.parse(out);
+    const reports = nodes.filter(({ reachable }) => reachable);
+    if (condition(reports, sentences)) return { reports, sentences };
   }
   throw new Error(`not so within 20 s: ${out}`);
 }

@@ -1,6 +1,10 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { memberAddress } from "../../../../src/cli/values.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/member_address.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("memberAddress() takes a host with the ports for nodes and clients, and maybe one for HTTP", () => {
   const address = { host: "::1", peerPort: 8004, clientPort: 9004 };
@@ -25,6 +29,7 @@ Deno.test("memberAddress() refuses too few ports, too many, and one for two thin
       "h h:1:2",
     ]
   ) {
-    assertThrows(() => memberAddress("--listen", text), UsageError, `--listen ${text} is not where a node`);
+    const { message } = assertThrows(() => memberAddress("--listen", text), UsageError);
+    golden("invalid-address", message.replace(text, "ADDRESS"));
   }
 });

@@ -8,7 +8,7 @@ import { clusterStatuses } from "../../../../src/diagnostics/explain/node_status
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
-import { type Captured, permitted, SILENT_IO } from "../../capture.ts";
+import { type Captured, failureText, permitted, SILENT_IO } from "../../capture.ts";
 import { run, runWith } from "../../patient_capture.ts";
 import {
   answerOf,
@@ -18,6 +18,10 @@ import {
   report,
   voters,
 } from "../../../diagnostics/explain/node_reports.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/status.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 
@@ -98,26 +102,12 @@ function cellsOf(table: string): string[][] {
   return table.trimEnd().split("\n").map((line) => line.trim().split(/ {2,}/));
 }
 
-const HEAD = ["node", "role", "term", "commit", "applied"]
-  .concat(["keys", "data", "room", "up", "version"]);
-const HOST = ["2", "300 B", "41.0 GB", "60 min", "0.1.0"];
-const NO_HOST = HOST.map(() => "-");
-const CLUSTER = [`cluster "drafty"`, "uid 0123456789abcdef0123456789abcdef"];
-const NODE_1 = ["1", "leader", "3", "57", "57", ...HOST];
-
 statusTest(
   "client status shows all members, also those out of reach, and others that answer",
   async ({ config }) => {
     const { exitCode, out, err } = await run("client", "--config", config, "--timeout", "1s", "status");
     assertEquals([exitCode, err], [0, ""]);
-    assertEquals(cellsOf(out), [
-      HEAD,
-      NODE_1,
-      ["2", "down", "-", "-", "-", ...NO_HOST],
-      ["3", "learner", "3", "51", "50", ...HOST],
-      ["7", "rejoining, no member", "0", "0", "0", ...HOST],
-      CLUSTER,
-    ]);
+    golden("all-members", out);
   },
 );
 
@@ -180,7 +170,7 @@ statusTest("client status of one node asks and shows no other", async ({ config,
   for (const options of [["--server", server], ["--config", config, "--node", "1"]]) {
     const { exitCode, out } = await run("client", ...options, "status");
     assertEquals(exitCode, 0);
-    assertEquals(cellsOf(out), [HEAD, NODE_1, CLUSTER]);
+    golden("one-node", out);
   }
   assertEquals(first.requests.length, 4);
 });
@@ -192,7 +182,7 @@ statusTest(
     first.handler = (request) => answerOf(request, report(1, { configuration }));
     const status = (...flags: string[]) =>
       run("client", "--server", nameOf(first.address), ...flags, "status");
-    assertEquals(cellsOf((await status()).out).at(-1), ["its log needs drafty 0.3.0 or later"]);
+    golden("required-version", (await status()).out);
     assertEquals(JSON.parse((await status("--json")).out)[0].needs_version, "0.3.0");
   },
 );
@@ -201,22 +191,22 @@ statusTest("client status exits with 8 when no node answers", async () => {
   const server = nameOf(refusingAddress());
   const { exitCode, out, err } = await run("client", "--server", server, "--timeout", "1s", "status");
   assertEquals(exitCode, 8);
-  assertEquals(cellsOf(out)[1], ["?", "down", "-", "-", "-", ...NO_HOST]);
-  assertStringIncludes(err, `drafty: cannot reach ${server}: start the nodes, or check the addresses\n`);
+  golden("unreachable-table", out);
+  golden("unreachable", err.replaceAll(server, "ADDRESS"));
 });
 
 statusTest("client status reports that a new cluster waits for all its members", async ({ first }) => {
   first.handler = (request) => answerOf(request, report(1, { leader: 0, term: 0, role: "rejoining" }));
   const { exitCode, err } = await run("client", "--server", nameOf(first.address), "status");
   assertEquals(exitCode, 8);
-  assertStringIncludes(err, "new cluster");
+  golden("bootstrap", err);
 });
 
 statusTest("client status exits with 8 when nodes answer and none knows a leader", async ({ first }) => {
   first.handler = (request) => answerOf(request, report(1, { leader: 0, role: "candidate" }));
   const { exitCode, out, err } = await run("client", "--server", nameOf(first.address), "status");
   assertEquals([exitCode, cellsOf(out)[1]?.[1]], [8, "candidate"]);
-  assertStringIncludes(err, "no leader is known: drafty explain says why");
+  golden("no-leader", err);
 });
 
 statusTest("client status --wait waits for a leader, or until all is well", async ({ first }) => {
@@ -239,24 +229,16 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
   assertEquals((await status("healthy")).exitCode, 0);
   becomes(0, {});
   const late = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
-  assertEquals([late.exitCode, late.err], [
-    8,
-    "drafty: node 1 lags by 3 entries after 1.0 s: drafty explain says why\n",
-  ]);
-  assertEquals(await status("forever"), {
-    exitCode: 2,
-    out: "",
-    err: "drafty: --wait forever is nothing to wait for; give healthy or leader\n",
-  });
+  assertEquals(late.exitCode, 8);
+  golden("wait-lagging", late.err);
+  golden("wait-invalid", failureText(await status("forever"), 2));
 });
 
 statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
   first.handler = (request) => answerOf(request, leader({ writeObstacle: "noSpace" }));
   const { exitCode, err } = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
-  assertEquals([exitCode, err], [
-    8,
-    "drafty: the disk of node 1 is full after 1.0 s: drafty explain says why\n",
-  ]);
+  assertEquals(exitCode, 8);
+  golden("wait-disk-full", err);
 });
 
 statusTest(
@@ -271,7 +253,7 @@ statusTest(
     const { out, err } = await waitInVain({ server: nameOf(first.address), wait: "leader" }, time)
       .finally(() => clearInterval(ticking));
     assertEquals(cellsOf(out)[1]?.[1], "candidate");
-    assertEquals(err, "drafty: no leader is known after 1.0 s: drafty explain says why\n");
+    golden("wait-no-leader", err);
   },
 );
 
@@ -285,10 +267,8 @@ statusTest("client status --wait healthy does not take two clusters for one", as
   const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
   Deno.writeTextFileSync(config, running.join("\n\n"));
   const { exitCode, err } = await waitInVain({ config, wait: "healthy" });
-  assertEquals([exitCode, err], [
-    8,
-    "drafty: nodes 1 and 7 belong to different clusters after 1.0 s: drafty explain says why\n",
-  ]);
+  assertEquals(exitCode, 8);
+  golden("wait-two-clusters", err);
 });
 
 statusTest(
@@ -298,19 +278,16 @@ statusTest(
     const [node] = Deno.readTextFileSync(config).split("\n\n");
     const uid = "0123456789abcdef0123456789abcdef";
     const other = "f".repeat(32);
-    const theirs =
-      `drafty: node 1 belongs to cluster "drafty" (uid ${uid}), and the configuration is for cluster`;
-    const remedy = "correct its addresses, or its [cluster]\n";
     for (
-      const [setting, exitCode, err] of [
-        [`id_pin = "${uid}"`, 0, ""],
-        [`id_pin = "${other}"`, 7, `${theirs} "drafty" (uid ${other}); ${remedy}`],
-        ['id = "shop"', 7, `${theirs} "shop"; ${remedy}`],
-      ] as const
+      const [setting, exitCode] of [[`id_pin = "${uid}"`, 0], [`id_pin = "${other}"`, 7], [
+        'id = "shop"',
+        7,
+      ]] as const
     ) {
       Deno.writeTextFileSync(config, `[cluster]\n${setting}\n${node}`);
       const found = await waitUntilHealthy(config);
-      assertEquals([found.exitCode, found.err], [exitCode, err]);
+      assertEquals(found.exitCode, exitCode);
+      golden(setting, found.err);
       assertEquals(cellsOf(found.out)[1]?.[1], "leader", "it still shows who answers");
     }
   },
@@ -328,10 +305,8 @@ statusTest(
     const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
     Deno.writeTextFileSync(config, running.join("\n\n"));
     const { exitCode, err } = await waitInVain({ config, wait: "leader" });
-    assertEquals([exitCode, err], [
-      8,
-      "drafty: no leader is known (a new cluster waits for all its members to start) after 1.0 s: drafty explain says why\n",
-    ]);
+    assertEquals(exitCode, 8);
+    golden("wait-foreign-leader", err);
   },
 );
 
@@ -385,7 +360,7 @@ Deno.test({
     );
     try {
       const { err } = await waitInVain({ config, wait: "healthy" });
-      assertStringIncludes(err, "node 1 leads, and does not hear node 2");
+      golden("wait-unresponsive-follower", err);
       silentMs = 20;
       const patient = await waitUntilHealthy(config);
       assertEquals(patient.exitCode, 0);

@@ -1,22 +1,21 @@
 /** `drafty log` and `drafty check`, on directories of real files. */
-import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { encodeMembership } from "../../../../packraft/mod.ts";
 import { onDirectory } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
 import { CommandError, endOfError } from "../../../../src/cli/errors.ts";
 import { FileSystemError } from "../../../../src/storage/file_system.ts";
 import { assertSpelling, run, SILENT_IO } from "../../capture.ts";
-import { append, contentOf, directoryTest, flip } from "../../node_directory.ts";
+import { append, contentOf, directoryTest, flip, normalize } from "../../node_directory.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/directory_commands.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 directoryTest("drafty log shows whose directory it is, each segment and each entry", async (path) => {
   const { exitCode, out, err } = await run("log", path);
   assertEquals([exitCode, err], [0, ""]);
   const lines = out.split("\n");
-  assertEquals(lines[0], `${path}: node 3 of cluster "shop"; term 2, vote for node 1, entries up to 31`);
-  assertMatch(lines[1] ?? "", /^log-0000000000000001\.pack: segment 1, from entry 1 on, \d\.\d kB$/);
-  assert(lines.some((line) => /^ +512 {2}term 2, vote for node 1$/.test(line)), out);
-  assert(lines.some((line) => /^ +\d+ {2}entry 1 of term 1: no-op$/.test(line)), out);
-  assertStringIncludes(out, `entry 31 of term 2: put key 31 = value 31 (write 31 of ${"ab".repeat(16)})`);
-  assertStringIncludes(out, "stopped in good order after entry 31");
+  golden("log", normalize(out, path));
   assert(lines.filter((line) => line.startsWith("log-")).length > 2);
 });
 
@@ -43,12 +42,11 @@ directoryTest(
     const before = contentOf(path);
     const { exitCode, out } = await run("check", path);
     assertEquals(exitCode, 0, out);
-    assertStringIncludes(out, "every byte is what was written");
+    golden("check-intact", normalize(out, path));
     const found = JSON.parse((await run("check", `${path}/`, "--json")).out);
     assertSpelling(found);
     const { ok, last_index: lastIndex, recall, node } = found;
     assertEquals([ok, lastIndex, found.last_term, recall, node], [true, 31, 2, "whole", 3]);
-    assertStringIncludes(out, "\nentries up to 31 of term 2, none of them known to be committed\n");
     assertEquals(contentOf(path), before);
   },
 );
@@ -58,11 +56,11 @@ directoryTest("damage in the middle: both end with 5, say where, and show what c
   const before = contentOf(path);
   const check = await run("check", path);
   assertEquals(check.exitCode, 5);
-  assertMatch(check.out, /log-0000000000000002\.pack: corrupt at byte \d+ \(entry \d+\): /);
+  golden("check-corrupt", normalize(check.out, path));
   const log = await run("log", path);
   assertEquals(log.exitCode, 5);
-  assertStringIncludes(log.out, "DAMAGED");
-  assertStringIncludes(log.out, "entry 31 of term 2: put key 31 = value 31");
+  assertStringIncludes(log.out, "value 31");
+  golden("log-corrupt", normalize(log.out, path));
   assertEquals(contentOf(path), before);
 });
 
@@ -71,7 +69,7 @@ directoryTest("a torn tail is no damage: check says that a start cuts it", async
   Deno.truncateSync(`${path}/${last}`, Deno.statSync(`${path}/${last}`).size - 9);
   const { exitCode, out } = await run("check", path);
   assertEquals(exitCode, 0, out);
-  assertStringIncludes(out, "a torn tail of");
+  golden("check-torn-tail", normalize(out, path));
 });
 
 directoryTest(
@@ -80,14 +78,14 @@ directoryTest(
     Deno.writeTextFileSync(`${path}/notes.txt`, "mine");
     const stranger = await run("check", path);
     assertEquals(stranger.exitCode, 4);
-    assertStringIncludes(stranger.out, "notes.txt: not a file of drafty's");
+    golden("check-unknown-file", normalize(stranger.out, path));
     Deno.removeSync(`${path}/notes.txt`);
     const copy = `${path}-copy`;
     Deno.mkdirSync(copy, { mode: 0o700 });
     for (const { name } of Deno.readDirSync(path)) Deno.copyFileSync(`${path}/${name}`, `${copy}/${name}`);
     const copied = await run("check", copy);
     assertEquals(copied.exitCode, 0, copied.out);
-    assertStringIncludes(copied.out, "copied or put back: its lock file is not the one it was made with");
+    golden("check-copy", normalize(copied.out, path));
   },
 );
 
@@ -99,7 +97,7 @@ directoryTest(
       assertEquals((await run(command, path, path)).exitCode, 2);
       const absent = await run(command, `${path}-absent`);
       assertEquals(absent.exitCode, 4);
-      assertStringIncludes(absent.err, "is not there");
+      golden(`${command}-missing`, normalize(absent.err, path));
       const file = await run(command, `${path}/lock`);
       assertEquals(file.exitCode, 4);
     }
@@ -118,10 +116,7 @@ directoryTest("drafty log says who the members are since an entry that changes t
     levels: ["0.3.0"],
   });
   append(path, { index: 32, term: 2, kind: "configuration", data });
-  assertStringIncludes(
-    (await run("log", path)).out,
-    "entry 32 of term 2: members: 3 (voter), 4 (learner); the log needs version 0.3.0 or later\n",
-  );
+  golden("log-membership", (await run("log", path)).out.split("\n").filter((line) => line.includes("0.3.0")));
   const lines = (await run("log", path, "--from", "32", "--json")).out.trim().split("\n");
   const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
   assertSpelling(entry);
@@ -137,34 +132,23 @@ directoryTest("the directory that holds those of the nodes is taken for what it 
   for (const command of ["log", "check", "adopt", "recover"]) {
     const { exitCode, err } = await run(command, parent);
     assertEquals(exitCode, 4);
-    assertStringIncludes(
-      err,
-      `is not a node's own directory; give one of those in it: drafty ${command} ${path}\n`,
-    );
+    golden(`${command}-parent-directory`, normalize(err, path));
   }
   const node = await run("--node", "1", "--data", path);
   assertEquals(node.exitCode, 4);
-  assertStringIncludes(
-    node.err,
-    `is a node's own directory; name the one above it, for node 1 keeps its data in DIR/1: --data ${parent}\n`,
-  );
+  golden("serve-node-directory", normalize(node.err, path));
   assertEquals([...Deno.readDirSync(path)].filter(({ isDirectory }) => isDirectory), []);
 });
 
 Deno.test("what the system refuses is told as that, and not as a bug", async () => {
   // Root may read everything, so no real file is refused to everybody who runs this.
-  for (
-    const [code, exitCode, advice] of [["denied", 4, "do this as the user"], [
-      "io",
-      6,
-      "check the disk",
-    ]] as const
-  ) {
+  for (const [code, exitCode] of [["denied", 4], ["io", 6]] as const) {
     const run = onDirectory("log", () => {
       throw new FileSystemError(code, "list", "nowhere/1", "Permission denied");
     });
     const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
-    const error = await assertRejects(() => run(given, SILENT_IO), CommandError, advice);
+    const error = await assertRejects(() => run(given, SILENT_IO), CommandError);
+    golden(`file-system-${code}`, error.message);
     assertEquals(endOfError(error).exitCode, exitCode);
   }
 });
@@ -175,35 +159,26 @@ directoryTest("a directory that has lost its last segment, or all, is not found 
     for (const name of lost) Deno.removeSync(`${path}/${name}`);
     const { exitCode, out } = await run("check", path);
     assertEquals(exitCode, 5, out);
-    assertEquals(out.split("\n").slice(2), [
-      `${path}/${
-        segments.at(-1)
-      }: the last segment is missing: put it back, with any other that was taken away`,
-      "1 problem; started again, the node fetches what it lacks from the others",
-      "",
-    ]);
+    golden("check-missing-segment", normalize(out, path).split("\n").slice(2));
     assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
   }
   Deno.writeTextFileSync(`${path}/lock`, "");
-  assertMatch((await run("check", path)).out, /\nthere is no log: .* or its files were removed\n$/);
+  golden("check-empty", normalize((await run("check", path)).out, path));
 });
 
 directoryTest("check promises no repair by a start that would refuse the directory", async (path) => {
   Deno.renameSync(`${path}/log-0000000000000002.pack`, `${path}/log-0000000000000002.pack.gz`);
-  assertMatch((await run("check", path)).out, /a start refuses it\n2 problems\n$/);
+  golden("check-renamed-segment", normalize((await run("check", path)).out, path));
 });
 
 directoryTest("check does not pass a directory whose mode a start refuses", async (path) => {
   Deno.chmodSync(path, 0o755);
   const { exitCode, out } = await run("check", path);
   assertEquals(exitCode, 4, out);
-  assertStringIncludes(
-    out,
-    `has mode 0755, which lets other users in: chmod 700 ${path}, or a start refuses it\n`,
-  );
+  golden("check-mode", normalize(out, path));
   assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
   flip(`${path}/log-0000000000000002.pack`, 700);
   const damaged = await run("check", path);
   assertEquals(damaged.exitCode, 5);
-  assertMatch(damaged.out, /\n2 problems\n$/);
+  golden("check-mode-and-corrupt", normalize(damaged.out, path));
 });

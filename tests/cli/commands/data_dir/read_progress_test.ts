@@ -2,6 +2,10 @@ import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { showReading } from "../../../../src/cli/commands/data_dir/read_progress.ts";
 import { permitted } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/read_progress.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("read");
 
@@ -24,7 +28,7 @@ Deno.test({
       later(); // what is read while lines are printed is not shown between them
       return shown;
     };
-    assertEquals(read(true), "\rread 100 B …\x1b[K\r\x1b[K");
+    golden("progress", JSON.stringify(read(true)));
     assertEquals(read(false), "");
   },
 });

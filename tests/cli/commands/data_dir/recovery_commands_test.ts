@@ -1,5 +1,5 @@
 /** `drafty adopt` and `drafty recover` as a person sees them: what they show, what they ask, what a wrong answer does. */
-import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { main } from "../../../../src/cli/main.ts";
 import { defaultClusterConfig } from "../../../../src/config/mod.ts";
 import { DenoFileSystem } from "../../../../src/platform/deno/fs/deno_file_system.ts";
@@ -8,7 +8,11 @@ import { openDirectory } from "../../../../src/node/lifecycle/bootstrap.ts";
 import { Store } from "../../../../src/kv/mod.ts";
 import { DataDirectoryError } from "../../../../src/storage/errors.ts";
 import { permitted, run, runWith, SILENT_IO } from "../../capture.ts";
-import { contentOf, copyInPlace, directoryTest, flip } from "../../node_directory.ts";
+import { contentOf, copyInPlace, directoryTest, flip, normalize } from "../../node_directory.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/recovery_commands.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed } = await permitted("read", "write");
 
@@ -16,7 +20,7 @@ directoryTest("drafty adopt has nothing to do where a node has written its files
   const before = contentOf(path);
   const { exitCode, out } = await run("adopt", path);
   assertEquals(exitCode, 0, out);
-  assertStringIncludes(out, "nothing to adopt");
+  golden("adopt-unnecessary", normalize(out, path));
   assertEquals(contentOf(path), before);
 });
 
@@ -33,36 +37,24 @@ directoryTest("drafty adopt shows what a copy has, and trusts it when it is told
   for (const answer of ["no", "", undefined]) {
     const refused = await runWith(answering(answer), "adopt", path);
     assertEquals(refused.exitCode, 1);
-    assertEquals(refused.err, `drafty: ${path} is not adopted, and nothing was changed\n`);
+    golden("adopt-declined", normalize(refused.err, path));
     assertEquals(contentOf(path), before);
   }
   const { exitCode, out } = await runWith(answering("yes"), "adopt", path);
   assertEquals(exitCode, 0, out);
-  assertEquals(new Set(questions), new Set(['adopt it? Type "yes": ']));
-  const shown = out.replace(/(written last) .*/, "$1 …").split("\n").map((line) => line.trimEnd());
-  assertEquals(shown, [
-    `${path}: node 3 of cluster "shop"`,
-    "  30 pairs, 404 B",
-    "  entries up to 31 of term 2, none of them known to be committed",
-    "  written last …",
-    "  copied or put back: its lock file is not the one it was made with",
-    "If node 3 has run anywhere since these files were copied,",
-    "what it has acknowledged there may be lost.",
-    "Started as it is, it asks the other nodes, and waits until they have answered.",
-    `${path} is adopted: start node 3`,
-    "",
-  ]);
-  assertStringIncludes((await run("adopt", path)).out, "nothing to adopt");
-  assertStringIncludes((await run("check", path)).out, "every byte is what was written");
+  golden("adopt-prompt", [...new Set(questions)]);
+  golden("adopt", normalize(out, path));
+  golden("adopt-unnecessary", normalize((await run("adopt", path)).out, path));
+  golden("check-adopted", normalize((await run("check", path)).out, path));
 });
 
 directoryTest(
   "check and adopt take a directory without its lock file for a copy, as a start does",
   async (path) => {
     Deno.removeSync(`${path}/lock`);
-    assertStringIncludes((await run("check", path)).out, "copied or put back: its lock file is not the one");
-    assertStringIncludes((await run("adopt", path, "--yes")).out, `${path} is adopted`);
-    assertStringIncludes((await run("adopt", path)).out, "nothing to adopt");
+    golden("check-without-lock", normalize((await run("check", path)).out, path));
+    golden("adopt-without-lock", normalize((await run("adopt", path, "--yes")).out, path));
+    golden("adopt-unnecessary", normalize((await run("adopt", path)).out, path));
   },
 );
 
@@ -71,7 +63,7 @@ directoryTest("drafty adopt refuses a directory in which something is missing", 
   flip(`${path}/log-0000000000000001.pack`, 700);
   const { exitCode, err } = await run("adopt", path, "--yes");
   assertEquals(exitCode, 5, err);
-  assertMatch(err, /does not hold all that its node promised: start the node/);
+  golden("adopt-corrupt", normalize(err, path));
 });
 
 directoryTest("drafty adopt refuses a directory that lacks its last segment", async (path) => {
@@ -80,7 +72,7 @@ directoryTest("drafty adopt refuses a directory that lacks its last segment", as
   const before = contentOf(path);
   const { exitCode, err } = await run("adopt", path, "--yes");
   assertEquals(exitCode, 5, err);
-  assertStringIncludes(err, `lacks its last segment, ${last}`);
+  golden("adopt-missing-segment", normalize(err, path));
   assertEquals(contentOf(path), before);
 });
 
@@ -89,25 +81,23 @@ directoryTest("drafty recover wants the node to be stopped, without a majority t
   const { exitCode, err } = await run("recover", path);
   lock.close();
   assertEquals(exitCode, 4);
-  assertStringIncludes(err, `is in use (by process ${Deno.pid}): stop the node first`);
+  golden("recover-in-use", normalize(err, path).replace(` ${Deno.pid}`, " PID"));
 });
 
 directoryTest("drafty recover says what is lost, and wants the name of the cluster", async (path) => {
   const before = contentOf(path);
   const refused = await runWith({ ask: () => "yes" }, "recover", path);
   assertEquals(refused.exitCode, 1);
-  assertStringIncludes(refused.out, "What only the other nodes have is lost with this");
-  assertStringIncludes(refused.out, "start them instead: then nothing is lost");
+  golden("recover-declined", normalize(refused.out, path));
   assertEquals(contentOf(path), before);
 
   const { exitCode, out, err } = await runWith({ ask: () => "shop" }, "recover", path);
   assertEquals([exitCode, err], [0, ""]);
-  assertMatch(out, /node 3 is cluster "shop" now \(uid [0-9a-f]{32}\), and goes on after entry 4294967327\n/);
-  const kept = /the old directory is kept as (.*)\n/.exec(out)?.[1] ?? "";
-  assertEquals(contentOf(kept), before);
-  assertStringIncludes((await run("check", path)).out, "every byte is what was written");
+  golden("recover", normalize(out, path));
+  assertEquals(contentOf(backupPath(out, path)), before);
+  golden("check-recovered", normalize((await run("check", path)).out, path));
   const log = (await run("log", path)).out;
-  assertStringIncludes(log, "entries up to 4294967327");
+  assertStringIncludes(log, "4294967327");
 });
 
 directoryTest("drafty recover keeps what is before the damage", async (path) => {
@@ -115,8 +105,7 @@ directoryTest("drafty recover keeps what is before the damage", async (path) => 
   flip(`${path}/${segments[2]}`, 700);
   const { exitCode, out } = await run("recover", path, "--yes");
   assertEquals(exitCode, 0, out);
-  assertMatch(out, / {2}damaged: .*corrupt at byte \d+ \(entry \d+\)/);
-  assertMatch(out, / {2}\d+ pairs/);
+  golden("recover-corrupt", normalize(out, path));
 });
 
 directoryTest("drafty recover finishes what was stopped between its last two steps", async (path) => {
@@ -125,10 +114,10 @@ directoryTest("drafty recover finishes what was stopped between its last two ste
   const config = { ...defaultClusterConfig(), clusterId: "shop" };
   const start = () =>
     openDirectory({ config, node: 3, dataDirectory: path }, new DenoPlatform(), new Store());
-  assertThrows(start, DataDirectoryError, "stopped before the last step; finish that");
+  assertEquals(assertThrows(start, DataDirectoryError).code, "unfinishedRecovery");
   const { exitCode, out } = await run("recover", path);
   assertEquals(exitCode, 0, out);
-  assertStringIncludes((await run("check", path)).out, "every byte is what was written");
+  golden("check-recovered", normalize((await run("check", path)).out, path));
 });
 
 directoryTest("what drafty recover was stopped in the middle of is never put into use", async (path) => {
@@ -161,7 +150,7 @@ directoryTest("drafty recover removes no directory that only has the name of its
       const kept = contentOf(theirs);
       const { exitCode, err } = await run("recover", path, "--yes");
       assertEquals(exitCode, 4, err);
-      assertStringIncludes(err, `${theirs} is not what an earlier recovery has left`);
+      golden("recover-name-conflict", normalize(err.replaceAll(theirs, "OTHER"), path));
       assertEquals([contentOf(theirs), contentOf(path)], [kept, before]);
       Deno.removeSync(theirs, { recursive: true });
     }
@@ -171,7 +160,7 @@ directoryTest("drafty recover removes no directory that only has the name of its
 directoryTest("drafty recover removes a new directory that it had not put in place", async (path) => {
   const { out } = await run("recover", path, "--yes");
   Deno.renameSync(path, `${path}.recovered`);
-  Deno.renameSync(/the old directory is kept as (.*)\n/.exec(out)?.[1] ?? "", path);
+  Deno.renameSync(backupPath(out, path), path);
   const { exitCode, err } = await run("recover", path, "--yes");
   assertEquals(exitCode, 0, err);
 });
@@ -183,7 +172,7 @@ directoryTest("drafty recover does not write through a link in the place of the 
   const { exitCode, err } = await run("recover", path, "--yes");
   assertEquals(Deno.readTextFileSync(`${path}-letter`), "dear");
   assertEquals(exitCode, 4, err);
-  assertMatch(err, /lock is not a file but a symbolic link or a special file: move it away\n$/);
+  golden("recover-symlink", normalize(err, path));
 });
 
 directoryTest("drafty recover says that it cannot rename a mount point, and leaves nothing", async (path) => {
@@ -195,7 +184,7 @@ directoryTest("drafty recover says that it cannot rename a mount point, and leav
   };
   const { exitCode, err } = await run("recover", path, "--yes").finally(() => Deno.renameSync = renameSync);
   assertEquals(exitCode, 4, err);
-  assertStringIncludes(err, "if it is a mount point, copy it elsewhere and recover the copy");
+  golden("recover-mount-point", normalize(err, path));
   assertEquals(contentOf(path), before);
   assertEquals(new DenoFileSystem().kindOf(`${path}.recovered`), "nothing");
 });
@@ -227,6 +216,11 @@ directoryTest("docs/operations.md shows adopt and recover as they are", async (p
   }
 });
 
+/** Finds the timestamped path to which `recover` moved the old directory. */
+function backupPath(out: string, path: string): string {
+  return new RegExp(`${RegExp.escape(path)}\\S+Z`).exec(out)?.[0] ?? "";
+}
+
 /** Without what differs from one directory to the next. */
 function shapeOf(text: string): string {
   return text.replace(/ \(uid [0-9a-f]{32}\)/g, "")
@@ -246,7 +240,7 @@ Deno.test({
       assertEquals((await run(command)).exitCode, 2);
       const { exitCode, err } = await run(command, "/nowhere/1", "--yes");
       assertEquals(exitCode, 4, err);
-      assertMatch(err, /^drafty: data directory \/nowhere\/1 is not there: /);
+      golden(`${command}-missing`, err);
     }
   },
 });

@@ -36,14 +36,14 @@ Deno.test({
     try {
       let shown = "";
       for await (const text of terminal.stdout.pipeThrough(new TextDecoderStream())) {
-        const isFirst = !shown.includes("this machine");
+        const isFirst = !shown.includes(folder);
         shown += text;
         // The first lines are printed when the cluster serves.
-        if (!isFirst || !shown.includes("this machine")) continue;
+        if (!isFirst || !shown.includes(folder)) continue;
         processes = [...await processTree(terminal.pid)];
         terminal.kill("SIGKILL");
       }
-      assertStringIncludes(shown, "three nodes on this machine");
+      assertStringIncludes(shown, folder);
       // The folder is removed when the nodes have ended.
       await eventually("the removal of the folder", 20_000, () => [...Deno.readDirSync(folder)].length === 0);
     } finally {

@@ -8,6 +8,10 @@ import { parseClusterConfig } from "../../../../src/config/mod.ts";
 import { readCredentials } from "../../../../src/platform/deno/tls/credentials.ts";
 import { altered, CLUSTER, HOME } from "../../../platform/deno/certificates.ts";
 import { assertSpelling, permitted, run } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/cert_command.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("read", "write");
 
@@ -36,9 +40,16 @@ function nodeFiles(directory: string, node = 1) {
 
 const NODE_1 = { cluster: "drafty", node: 1 };
 
+function normalize(text: string, directory: string): string {
+  return text.replaceAll(directory, "DIR").replace(/\d{4}-\d\d-\d\d([T ]\d\d:[\d:.]+Z?)?/g, "DATE")
+    .replace(/\w{3} +\d+ [\d:]{8} \d{4} GMT/g, "DATE")
+    .replace(/ca-[0-9a-f]{8}/g, "ca-ID")
+    .replace(/(?<=\S) {2,}/g, "  "); // column widths depend on the directory's length
+}
+
 certTest("drafty cert makes what a node takes, in files that nobody else can read", async (dir) => {
   const made = await run("cert", "init", "--dir", dir);
-  assertMatch(made.out, /its key: it stays here\n\nNext, for each node: drafty cert node 1\n/);
+  golden("init", normalize(made.out, dir));
   const { out } = await run("cert", "node", "1", "--dir", dir);
   const { tls } = parseClusterConfig(
     out.slice(out.indexOf("[tls]")) + '[[nodes]]\nid = 1\nhost = "a"\npeer_port = 1\nclient_port = 2\n',
@@ -61,13 +72,10 @@ certTest("drafty cert overwrites no key, and renews a certificate for the same o
   await run("cert", "init", "--dir", dir);
   const refused = await run("cert", "init", "--dir", dir);
   assertEquals(refused.exitCode, 3);
-  assertStringIncludes(refused.err, "is there already, and is not overwritten");
+  golden("init-existing", normalize(refused.err, dir));
   await run("cert", "node", "1", "--dir", dir);
   const before = readCredentials(nodeFiles(dir), NODE_1, Date.now());
-  assertStringIncludes(
-    (await run("cert", "node", "1", "--dir", dir, "--days", "30")).out,
-    "the same key as before",
-  );
+  golden("renew", normalize((await run("cert", "node", "1", "--dir", dir, "--days", "30")).out, dir));
   const after = readCredentials(nodeFiles(dir), NODE_1, Date.now());
   assertEquals([after.key === before.key, after.cert === before.cert], [true, false]);
 });
@@ -91,7 +99,7 @@ certTest("another authority certifies no old key, which may be stolen, and none 
   const key = () => readCredentials(nodeFiles(dir), NODE_1, Date.now()).key;
   const stolen = key();
   await run("cert", "init", "--next", "--dir", dir);
-  assertStringIncludes((await run("cert", "node", "1", "--dir", dir)).out, "a new key");
+  golden("renew-with-new-ca", normalize((await run("cert", "node", "1", "--dir", dir)).out, dir));
   const renewed = key();
   assertNotEquals(renewed, stolen);
   await run("cert", "node", "1", "--dir", dir);
@@ -121,7 +129,7 @@ certTest("a host that no certificate can name is refused, and the old certificat
   ) {
     const { exitCode, err } = await run("cert", "node", "1", "--dir", dir, "--host", `ok.example,${host}`);
     assertEquals(exitCode, 2, err);
-    assertStringIncludes(err, `host "${host}" does not fit into a certificate; give names`);
+    golden("invalid-host", err.replace(host, "HOST"));
   }
   assertEquals(Deno.readTextFileSync(nodeFiles(dir).cert), before);
 });
@@ -132,50 +140,51 @@ certTest("whoever retires an authority is told which certificates go with it", a
   await run("cert", "init", "--next", "--dir", dir);
   await run("cert", "node", "1", "--dir", dir);
   const { err } = await run("cert", "init", "--retire", "--dir", dir);
-  assertStringIncludes(err, `not valid any more: ${dir}/node-2.pem;`);
-  assertMatch(
-    (await run("cert", "show", "--dir", dir)).out,
-    /node 1 +drafty +until.*\n.*node 2 +drafty +no: not from/,
-  );
+  golden("retire", normalize(err, dir));
+  golden("show-retired", normalize((await run("cert", "show", "--dir", dir)).out, dir));
 });
 
 certTest("drafty cert names a file that it cannot use", async (dir) => {
   await run("cert", "init", "--dir", dir);
   const errorOf = async (...words: string[]) => (await run("cert", ...words)).err;
-  assertStringIncludes(await errorOf("init", "--dir", `${dir}/ca.pem`), "give --dir a directory");
+  golden("not-a-directory", normalize(await errorOf("init", "--dir", `${dir}/ca.pem`), dir));
   Deno.writeTextFileSync(nodeFiles(dir).key, "junk");
-  assertStringIncludes(await errorOf("node", "1", "--dir", dir), "node-1.key is no key of ECDSA P-256");
+  golden("corrupt-key", normalize(await errorOf("node", "1", "--dir", dir), dir));
   Deno.writeTextFileSync(nodeFiles(dir).ca, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
-  assertStringIncludes(await errorOf("show", "--dir", dir), "ca.pem holds a damaged certificate");
+  golden("corrupt-ca", normalize(await errorOf("show", "--dir", dir), dir));
 });
 
 certTest("a node refuses files that are not its own, not a pair, or open to others", async (dir) => {
   await run("cert", "init", "--dir", dir);
   for (const node of ["1", "2"]) await run("cert", "node", node, "--dir", dir);
-  const refuse = (files: ReturnType<typeof nodeFiles>, reason: string, nowMs = Date.now()) =>
-    assertThrows(() => readCredentials(files, NODE_1, nowMs), DraftyError, reason);
-  refuse(nodeFiles(dir, 2), 'is that of node 2 of cluster "drafty", and this is node 1 of cluster "drafty"');
-  refuse({ ...nodeFiles(dir), key: `${dir}/node-2.key` }, "is not the key of the certificate");
-  refuse(nodeFiles(dir), "the certificate ended on", Date.now() + 366 * 86_400_000);
-  refuse(nodeFiles(dir), "is the clock of this machine right?", Date.now() - 86_400_000);
-  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.pem` }, "is not from an authority in");
-  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.key` }, "holds no certificate");
-  refuse({ ...nodeFiles(dir), ca: `${dir}/nothing` }, "there is no such file");
+  const refuse = (files: ReturnType<typeof nodeFiles>, name: string, nowMs = Date.now()) => {
+    const { message } = assertThrows(() => readCredentials(files, NODE_1, nowMs), DraftyError);
+    golden(name, normalize(message, dir));
+  };
+  refuse(nodeFiles(dir, 2), "wrong-node");
+  refuse({ ...nodeFiles(dir), key: `${dir}/node-2.key` }, "wrong-key");
+  refuse(nodeFiles(dir), "expired", Date.now() + 366 * 86_400_000);
+  refuse(nodeFiles(dir), "not-yet-valid", Date.now() - 86_400_000);
+  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.pem` }, "untrusted");
+  refuse({ ...nodeFiles(dir), ca: `${dir}/node-2.key` }, "empty-ca");
+  refuse({ ...nodeFiles(dir), ca: `${dir}/nothing` }, "missing-file");
   const { key } = nodeFiles(dir);
   Deno.writeTextFileSync(key, Deno.readTextFileSync(key).replace(/^/gm, "  "));
-  refuse(nodeFiles(dir), "node-1.key holds no key that drafty can read; give one in PEM");
+  refuse(nodeFiles(dir), "unreadable-key");
   Deno.chmodSync(`${dir}/node-1.key`, 0o640);
-  refuse(nodeFiles(dir), "has mode 0640, so that other users can read it: chmod 600");
+  refuse(nodeFiles(dir), "key-mode");
 });
 
 certTest("drafty cert show lists whose certificates there are, and until when", async (dir) => {
-  assertStringIncludes((await run("cert", "show", "--dir", dir)).out, "has no certificates");
+  golden("show-empty", normalize((await run("cert", "show", "--dir", dir)).out, dir));
   const token = `drafty_${"A".repeat(43)}`;
-  assertEquals((await run("cert", "show", "--dir", token)).out, "(a token) has no certificates\n");
+  const redacted = (await run("cert", "show", "--dir", token)).out;
+  assertEquals(redacted.includes(token), false);
+  golden("show-redacted", redacted);
   await run("cert", "init", "--dir", dir);
   await run("cert", "client", "web", "--dir", dir);
   const { out } = await run("cert", "show", "--dir", dir);
-  assertMatch(out, /client-web.pem +client web +drafty +until 20/);
+  golden("show", normalize(out, dir));
   const shown = JSON.parse((await run("cert", "show", "--dir", dir, "--json")).out);
   assertSpelling(shown);
   assertEquals(shown.map(({ client }: { client: string | null }) => client), [null, "web"]);
@@ -183,11 +192,11 @@ certTest("drafty cert show lists whose certificates there are, and until when", 
 
 certTest("drafty cert says what is wrong with what was typed", async (dir) => {
   const errorOf = async (...words: string[]) => (await run("cert", ...words, "--dir", dir)).err;
-  assertStringIncludes(await errorOf("node", "1"), "has no authority; make one first: drafty cert init");
-  assertStringIncludes(await errorOf("nod", "1"), "give init, node N, client NAME or show");
-  assertStringIncludes(await errorOf("client", "../x"), "is no name");
-  assertStringIncludes(await errorOf("node", "9"), "say where others find it: --host");
-  assertStringIncludes(await errorOf("init", "--days", "0"), "give 1 to 36500");
+  golden("missing-ca", normalize(await errorOf("node", "1"), dir));
+  golden("unknown-subcommand", await errorOf("nod", "1"));
+  golden("invalid-client-name", await errorOf("client", "../x"));
+  assertStringIncludes(await errorOf("node", "9"), "--host");
+  golden("invalid-days", await errorOf("init", "--days", "0"));
 });
 
 certTest("a node refuses a key that TLS cannot use, before it opens a port with it", async (dir) => {
@@ -211,7 +220,8 @@ certTest("a node refuses a key that TLS cannot use, before it opens a port with 
     extensions,
   });
   Deno.writeTextFileSync(files.cert, made.toString("pem"));
-  assertThrows(() => readCredentials(files, NODE_1, Date.now()), DraftyError, "RSA with at least 2048 bits");
+  const { message } = assertThrows(() => readCredentials(files, NODE_1, Date.now()), DraftyError);
+  golden("weak-key", normalize(message, dir));
 });
 
 certTest("a node refuses a certificate of its own that the other nodes would refuse", async (dir) => {
@@ -226,14 +236,14 @@ certTest("a node refuses a certificate of its own that the other nodes would ref
     return () => readCredentials(files, name, Date.now());
   };
   for (
-    const [change, reason] of [
-      [{ extension: new x509.ExtendedKeyUsageExtension([serverAuth]) }, "is not for clients"],
-      [{ extension: new x509.ExtendedKeyUsageExtension([clientAuth]) }, "is not for servers"],
-      [{ extension: new x509.BasicConstraintsExtension(true) }, "is that of an authority"],
-      [{ extension: new x509.CertificatePolicyExtension(["1.2.3.4"], true) }, "has a critical extension"],
-      [{ hash: "SHA-1" }, "is signed with SHA-1"],
+    const [change, section] of [
+      [{ extension: new x509.ExtendedKeyUsageExtension([serverAuth]) }, "server-only"],
+      [{ extension: new x509.ExtendedKeyUsageExtension([clientAuth]) }, "client-only"],
+      [{ extension: new x509.BasicConstraintsExtension(true) }, "ca-as-leaf"],
+      [{ extension: new x509.CertificatePolicyExtension(["1.2.3.4"], true) }, "critical-extension"],
+      [{ hash: "SHA-1" }, "sha1"],
     ] as const
-  ) assertThrows(await reading(change), DraftyError, reason);
+  ) golden(section, normalize(assertThrows(await reading(change), DraftyError).message, dir));
   (await reading({ hash: "SHA-384" }))();
 });
 
@@ -257,7 +267,7 @@ certTest(
       Deno.writeTextFileSync(path, HOME.cert.replaceAll("CERTIFICATE", "CERTIFICATE REQUEST") + text);
       assertEquals(take(), usual);
       Deno.writeTextFileSync(path, text + HOME.cert.slice(0, 100));
-      assertThrows(take, DraftyError, `${path} has a certificate without its end`);
+      golden("truncated-file", assertThrows(take, DraftyError).message.replaceAll(path, "FILE"));
       Deno.writeTextFileSync(path, text);
     }
   },
@@ -271,13 +281,10 @@ certTest("a certificate ends with its authority", async (dir) => {
   assertEquals([made.valid_until, own.valid_until], [authority.valid_until, authority.valid_until]);
   const taken = readCredentials(nodeFiles(dir), NODE_1, endsMs);
   assertEquals([taken.endsMs, taken.endsWithAuthority], [endsMs, true]);
-  assertThrows(
-    () => readCredentials(nodeFiles(dir), NODE_1, endsMs + 1),
-    DraftyError,
-    "make a new authority",
-  );
+  const { message } = assertThrows(() => readCredentials(nodeFiles(dir), NODE_1, endsMs + 1), DraftyError);
+  golden("expired-ca", normalize(message, dir));
 
   const ended = await makeAuthority({ nowMs: Date.now() - 5 * 86_400_000, days: 2 });
   Deno.writeTextFileSync(nodeFiles(dir).ca, ended.cert);
-  assertMatch((await run("cert", "node", "1", "--dir", dir)).err, /ended on .*drafty cert init --next/);
+  golden("issue-with-expired-ca", normalize((await run("cert", "node", "1", "--dir", dir)).err, dir));
 });

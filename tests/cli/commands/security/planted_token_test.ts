@@ -10,6 +10,10 @@ import { RpcClient } from "../../../../src/client/mod.ts";
 import { programCommand } from "../../../chaos/program.ts";
 import { pause } from "../../../node/loopback.ts";
 import { permitted, run } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/planted_token.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const LIMIT_MS = 60_000;
@@ -110,7 +114,7 @@ Deno.test({
         print("token", "list", "--config", config),
       ]);
       assertMatch(printed[0] ?? "", /^v\n/);
-      assertMatch(printed[1] ?? "", /this cluster serves only those whom it knows/);
+      golden("invalid-token", printed[1] ?? "");
       Deno.removeSync(wrong);
       // It runs, and has asked with its token, when it tells of this.
       const told = watcher.stdout.getReader().read();

@@ -1,10 +1,14 @@
 /** `drafty token`, on real files. */
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { parseTokenFile } from "../../../../src/auth/mod.ts";
 import { main } from "../../../../src/cli/main.ts";
 import { DEFAULT_CLUSTER_TOML, loadClusterConfig } from "../../../../src/config/mod.ts";
 import { eventually } from "../../../chaos/waiting.ts";
 import { assertSpelling, permitted, run, SILENT_IO } from "../../capture.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/token_command.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("read", "write");
 
@@ -29,10 +33,8 @@ tokenTest(
   "drafty token add shows the token once, and the files have its hash and its scope",
   async (folder, config) => {
     const { exitCode, out, err } = await run("token", "add", "shop", "--role", "write", "--config", config);
-    assertEquals([exitCode, err], [
-      0,
-      `${config} now says [access] tokens = "${folder}/tokens.toml": start the nodes anew\n`,
-    ]);
+    assertEquals(exitCode, 0);
+    golden("first-token", err.replaceAll(folder, "DIR"));
     assertMatch(out, /^drafty_[\w-]{43}\n$/);
     const path = `${folder}/tokens.toml`;
     assertEquals(loadClusterConfig(config).tokensFile, path);
@@ -62,7 +64,7 @@ tokenTest("drafty token list and remove know the tokens and their scopes", async
     { name: "report", role: "read", scopes: [{ space: "default", prefix: ["orders", 1] }], has_token: true },
     { name: "plain", role: "read", scopes: [{ space: null, prefix: null }], has_token: false },
   ]);
-  assertStringIncludes((await token("list")).out, 'database default, ["orders",1]...');
+  golden("list", (await token("list")).out);
 
   const path = `${folder}/tokens.toml`;
   Deno.writeTextFileSync(
@@ -74,7 +76,8 @@ tokenTest("drafty token list and remove know the tokens and their scopes", async
   const left = JSON.parse((await token("list", "--json")).out) as { name: string }[];
   assertEquals(left.map(({ name }) => name), ["operator", "report", "plain"]);
   const { exitCode, err } = await token("remove", "shop");
-  assertEquals([exitCode, err], [1, "drafty: there is no token shop; there are: operator, report, plain\n"]);
+  assertEquals(exitCode, 1);
+  golden("unknown-name", err);
 });
 
 tokenTest(
@@ -91,7 +94,7 @@ tokenTest(
     Deno.chmodSync(`${folder}/tokens.toml`, 0o644);
     const { exitCode, err } = await run("token", "list", "--config", config);
     assertEquals(exitCode, 3);
-    assertMatch(err, /tokens\.toml: has mode 0644, so that other users can read it: chmod 600 /);
+    golden("file-mode", err.replaceAll(folder, "DIR"));
   },
 );
 
@@ -108,7 +111,7 @@ tokenTest("a token in the place of its name or its file is not printed", async (
   for (const words of [["token", "remove", token], ["client", "get", "k", "--token-file", token]]) {
     const { exitCode, err } = await run(...words, "--config", config);
     assertEquals([exitCode, err.includes(token)], [2, false], err);
-    assertStringIncludes(err, "a token was given in the place of");
+    golden(`misplaced-token-in-${words[0]}-command`, err);
   }
 });
 
@@ -142,7 +145,7 @@ tokenTest("drafty token remove takes no other token with it", async (folder, con
   for (const name of ["a", "b"]) {
     const { exitCode, err } = await run("token", "remove", name, "--config", config);
     assertEquals([exitCode, await namesIn(config)], [3, ["a", "b"]]);
-    assertStringIncludes(err, "edit the file by hand");
+    golden(`inline-table-${name}`, err.replaceAll(folder, "DIR"));
   }
 });
 
@@ -182,7 +185,7 @@ tokenTest("a command that has to wait for the folder says so, and then goes on",
     holder.unlockSync();
     await removing;
   }
-  assertStringIncludes(told, `waits: another program has locked the folder ${Deno.realPathSync(folder)}/ `);
+  golden("directory-locked", told.replaceAll(Deno.realPathSync(folder), "DIR"));
   assertEquals([await removing, await namesIn(config)], [0, []]);
 });
 

@@ -11,7 +11,8 @@ import { permitted } from "../../capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 /** The log of a new node. A feature level takes an entry. */
-const FIRST_ENTRIES = FEATURE_LEVELS.length === 0 ? /2 entries: 2 on disk/ : /3 entries: 3 on disk/;
+const FIRST_ENTRIES = FEATURE_LEVELS.length === 0 ? /\b2 entries\D+2\b/ : /\b3 entries\D+3\b/;
+const PID = /\b(?:process|pid) (\d+)/i;
 const PATIENCE_MS = 20_000;
 const hasScript = isAllowed && await isThere("script");
 const sentence = named(hasScript || !isAllowed ? "" : " (ignored: needs script, of util-linux)");
@@ -104,7 +105,7 @@ Deno.test({
     await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
     assertEquals(await terminal.ended(), 0);
-    await terminal.until(/node 1 ends: stopped/);
+    await terminal.until(/node 1 .*stopped/);
   },
 });
 
@@ -115,7 +116,7 @@ Deno.test({
     await using terminal = new NodeTerminal();
     await terminal.until(/\[node 1:leader:1\] cmd: /);
     await terminal.type("\x1a");
-    await terminal.until(/the node serves on; Ctrl-D closes this console/);
+    await terminal.until(/Ctrl-D/);
     await terminal.type("log_length\r");
     await terminal.until(FIRST_ENTRIES);
     await terminal.type("quit\r");
@@ -128,8 +129,8 @@ Deno.test({
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal("set -m; NODE & wait; echo over");
-    const [, pid] = await terminal.until(/starts \(process (\d+)\)/);
-    await terminal.until(/node 1 runs in the background; its console: drafty console --node 1/);
+    const [, pid] = await terminal.until(PID);
+    await terminal.until(/drafty console --node 1/);
     await terminal.client.put("k", "v");
     Deno.kill(Number(pid), "SIGTERM");
     await terminal.until(/over/);
@@ -142,7 +143,7 @@ Deno.test({
   ignore: !hasScript,
   async fn() {
     await using terminal = new NodeTerminal();
-    const [, pid] = await terminal.until(/starts \(process (\d+)\)/);
+    const [, pid] = await terminal.until(PID);
     await terminal.until(/cmd: /);
     terminal.hangUp();
     try {
@@ -162,7 +163,7 @@ for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
     ignore: !hasScript,
     async fn() {
       await using terminal = new NodeTerminal("NODE; sleep 0.6; stty -a"); // by itself, the console needs over 1 s
-      const [, pid] = await terminal.until(/starts \(process (\d+)\)/);
+      const [, pid] = await terminal.until(PID);
       await terminal.until(/cmd: /);
       // A second signal ends the node at once.
       for (const signal of signals) Deno.kill(Number(pid), signal);

@@ -5,6 +5,10 @@ import { nodeLogOf, Verbosity } from "../../../../src/cli/commands/serve/node_lo
 import { detailsOfEvent } from "../../../../src/observability/console/mod.ts";
 import { TroubleLog } from "../../../../src/node/mod.ts";
 import { lineLog } from "../../../../src/platform/deno/mod.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/node_log.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A reader that takes everything at once. */
 class Reader {
@@ -91,15 +95,10 @@ Deno.test("a log leaves out what matters less than its level, which a signal cha
     }
   }
   await log.written(1_000);
-  assertEquals(reader.lines.map(({ text }) => text), [
-    "error",
-    "warn",
-    "the log has the level debug now",
-    ...["error", "warn", "info", "debug"],
-    "the log has the level warn now",
-    "error",
-    "warn",
-  ]);
+  const texts = reader.lines.map(({ text }) => `${text}`);
+  const [raised = "", restored = ""] = [texts[2], texts[7]];
+  assertEquals(texts, ["error", "warn", raised, "error", "warn", "info", "debug", restored, "error", "warn"]);
+  golden("level-changes", [raised, restored]);
   assertEquals(isVerbose, [false, true, false]);
 });
 
@@ -109,10 +108,6 @@ Deno.test("a form or a level that does not exist is refused", () => {
     flags: new Set<string>(),
     values: new Map([[option, value]]),
   });
-  assertThrows(() => nodeLogOf(given("log", "xml")), UsageError, "--log xml is unknown; give text or json");
-  assertThrows(
-    () => nodeLogOf(given("log-level", "loud")),
-    UsageError,
-    "--log-level loud is unknown; give error or warn or info or debug",
-  );
+  golden("unknown-format", assertThrows(() => nodeLogOf(given("log", "xml")), UsageError).message);
+  golden("unknown-level", assertThrows(() => nodeLogOf(given("log-level", "loud")), UsageError).message);
 });

@@ -3,6 +3,10 @@ import { ConfigError, parseClusterConfig } from "../../../../src/config/mod.ts";
 import { permissionsOf } from "../../../../src/cli/commands/serve/node_permissions.ts";
 import { run } from "../../capture.ts";
 import { directoryTest } from "../../node_directory.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/node_permissions.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const NODES = `[[nodes]]
 id = 1
@@ -38,7 +42,7 @@ Deno.test("a node may reach the addresses of the cluster, and its own files and 
 Deno.test("where nodes have names any address is allowed, and a node that is not there is an error", () => {
   assertEquals(flagsFor(NODES.replace("fd00::2", "node2.example"), 2)[0], "--allow-net");
   assertEquals(flagsFor(NODES, undefined)[2], "--allow-write=/data/1,/data/2");
-  assertThrows(() => flagsFor(NODES, 3), ConfigError, "there is no node 3");
+  assertEquals(assertThrows(() => flagsFor(NODES, 3), ConfigError).code, "unknownNode");
 });
 
 directoryTest(
@@ -52,9 +56,6 @@ directoryTest(
     Deno.symlinkSync(parent, `${parent}/link`);
     assertEquals(await writable(parent), `${parent}/3`);
     assertEquals(await writable(`${parent}/link`), `${parent}/link/3,${parent}/3`);
-    assertEquals(
-      await writable("/srv,old"),
-      "drafty: data directory /srv,old has a comma in its path; name one without\n",
-    );
+    golden("comma-in-path", await writable("/srv,old"));
   },
 );

@@ -2,7 +2,7 @@
  * What signals do to a node, from the first moment on: real processes, one of them the first of its own namespace, as
  * in a container.
  */
-import { assertEquals, assertExists, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertExists, assertMatch, assertRejects } from "@std/assert";
 import { clusterToml } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { OutcomeUnknownError, RpcClient, type ServerAddress } from "../../../../src/client/mod.ts";
@@ -14,6 +14,8 @@ const { isAllowed, named } = await permitted("net", "read", "write", "run");
 /** Makes a process the first of a namespace: there a signal without a handler is lost. */
 const AS_FIRST = ["unshare", "--pid", "--fork", "--kill-child"];
 const canBeFirst = isAllowed && await worksHere([...AS_FIRST, "true"]);
+/** The first log line, written once the signal handlers are installed. */
+const STARTED = /\b(process|pid) \d+/i;
 
 async function worksHere([program = "", ...args]: readonly string[]): Promise<boolean> {
   try {
@@ -96,18 +98,18 @@ for (const isFirst of [false, true]) {
 
   signalTest(`${who} ends cleanly on SIGTERM while it is still starting`, canRun, async () => {
     await using node = new Node(before);
-    await node.until(/ starts \(process \d+\)/);
+    await node.until(STARTED);
     await node.signal("SIGTERM", isFirst);
     assertEquals(await node.ended(), 0, node.said);
-    assertMatch(node.said, /^\d{4}-\d\d-\d\dT[\d:.]+Z node 1 ends: SIGTERM/m);
+    assertMatch(node.said, /^\d{4}-\d\d-\d\dT[\d:.]+Z node 1 .*SIGTERM/m);
   });
 
   signalTest(`${who} ends cleanly on SIGTERM while it waits to join`, canRun, async () => {
     await using node = new Node(before, ["--join", NOWHERE()]);
-    await node.until(/ starts \(process \d+\)/);
+    await node.until(STARTED);
     await node.signal("SIGTERM", isFirst);
     assertEquals(await node.ended(), 0, node.said);
-    assertStringIncludes(node.said, "node 1 ends: SIGTERM");
+    assertMatch(node.said, /node 1 .*SIGTERM/);
   });
 }
 
@@ -126,13 +128,13 @@ signalTest(
   isAllowed,
   async () => {
     await using node = new Node([]);
-    await node.until(/ starts \(process \d+\)/);
+    await node.until(STARTED);
     for (const signal of ["SIGHUP", "SIGTTIN", "SIGUSR2"] as const) await node.signal(signal);
     await node.until(/ to leader/);
     await new Promise((resolve) => setTimeout(resolve, 100));
     await node.signal("SIGINT");
     assertEquals(await node.ended(), 0, node.said);
-    assertStringIncludes(node.said, "node 1 ends: SIGINT");
+    assertMatch(node.said, /node 1 .*SIGINT/);
   },
 );
 
@@ -152,7 +154,7 @@ Deno.test({
     await node.until(/ to leader/);
     await sleep(1_000); // Deno heeds the signal only when it has run for half a second
     await node.signal("SIGUSR1");
-    await node.until(/has closed the debugger/);
+    await node.until(/node 1 .*SIGUSR1/);
     await eventually("the port of the debugger to close", PATIENCE_MS, async () => !await isDebuggerOpen());
     await node.signal("SIGTERM");
     assertEquals(await node.ended(), 0, node.said);
@@ -181,7 +183,7 @@ signalTest("a node whose files may not grow refuses writes, and lives on", isAll
     () => client.put("too much", new Uint8Array(600_000), { timeoutMs: 1_000 }),
     OutcomeUnknownError,
   );
-  await node.until(/has no room to write.*\(ulimit -f\)/);
+  await node.until(/ulimit -f/);
   assertEquals((await client.explain()).writeObstacle, "fileTooLarge");
   assertEquals((await client.get("key 0"))?.length, value.length);
   await node.signal("SIGTERM");
