@@ -1,23 +1,20 @@
 /**
- * drafty as a library: the client, the configuration, a node to run inside another program, and packraft, the wire
- * format. The program is `drafty.ts`.
+ * drafty as a library: the client, the configuration and an embeddable node. The program is `drafty.ts`.
  *
  * ```ts ignore
- * import { defaultClusterConfig, RpcClient } from "@drafty/drafty";
+ * import { connect } from "@drafty/drafty";
  *
- * const servers = defaultClusterConfig().nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
- * using client = new RpcClient({ servers });
+ * await using client = await connect("127.0.0.1:9001");
  * await client.put("colour", "green");
- * console.log(new TextDecoder().decode(await client.get("colour")));
+ * console.log((await client.get("colour"))?.text);
  * ```
  *
  * @module
  */
 import type { RunningNode, ServingOptions } from "./node.ts";
 
-export * from "./src/client/mod.ts";
+export * from "./src/client/public.ts";
 export * from "./src/config/mod.ts";
-export * as packraft from "./packraft/mod.ts";
 export { VERSION } from "./src/version.ts";
 export type * from "./node.ts";
 

@@ -14,7 +14,7 @@
  */
 import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
-import { DraftyClient } from "../src/client/mod.ts";
+import { RpcClient } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 
@@ -24,14 +24,14 @@ const WARM_UP_MS = 500;
 
 /** A client that writes one value after the other until it is disposed of. */
 class Writer implements AsyncDisposable {
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #done: Promise<void>;
   #isStopped = false;
   #waiting: { readonly afterMs: number; readonly resolve: (ackMs: number) => void } | undefined;
   #failure: Error | undefined;
 
   constructor(cluster: TestCluster) {
-    this.#client = new DraftyClient({ servers: cluster.servers });
+    this.#client = new RpcClient({ servers: cluster.servers });
     this.#done = this.#run();
   }
 

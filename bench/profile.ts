@@ -12,7 +12,7 @@
  */
 import { parseArgs } from "@std/cli/parse-args";
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient } from "../src/client/mod.ts";
+import { RpcClient } from "../src/client/mod.ts";
 import { freePorts } from "../src/platform/deno/net/free_ports.ts";
 import { selfCommandOf } from "./self_command.ts";
 
@@ -107,7 +107,7 @@ const cluster = new LocalCluster(folder, 3, (args) => {
 try {
   for (const { address } of cluster.nodes) cluster.start(address.id);
   const inspectors = await Promise.all(ports.map((port) => Inspector.connect(port)));
-  using client = new DraftyClient({ servers: cluster.servers, timeoutMs: 30_000 });
+  using client = new RpcClient({ servers: cluster.servers, timeoutMs: 30_000 });
   await client.put("warm", "up");
   const { leader } = await client.ping();
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DraftyClient } from "../src/client/mod.ts";
+import { RpcClient } from "../src/client/mod.ts";
 import type { TestCluster } from "../tests/chaos/cluster.ts";
 import { eventually } from "../tests/chaos/waiting.ts";
 
@@ -82,9 +82,9 @@ export async function committed(cluster: TestCluster): Promise<number> {
 }
 
 /** A client that knows one node only. */
-export function clientOf(cluster: TestCluster, id: number): DraftyClient {
+export function clientOf(cluster: TestCluster, id: number): RpcClient {
   const { host, clientPort } = cluster.node(id).address;
-  return new DraftyClient({ servers: [{ host, port: clientPort }], timeoutMs: PATIENCE_MS });
+  return new RpcClient({ servers: [{ host, port: clientPort }], timeoutMs: PATIENCE_MS });
 }
 
 /** What the files of node `id` take on the disk, as `du` counts it. */

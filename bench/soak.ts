@@ -9,7 +9,7 @@
  * @module
  */
 import { parseArgs } from "@std/cli/parse-args";
-import { DraftyClient } from "../src/client/mod.ts";
+import { RpcClient } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
 import { memoryBytes } from "./recovery_cluster.ts";
@@ -37,7 +37,7 @@ if (flags.out !== undefined) {
 console.log(curveOf(samples));
 
 async function soak(cluster: TestCluster): Promise<Sample[]> {
-  using client = new DraftyClient({ servers: cluster.servers });
+  using client = new RpcClient({ servers: cluster.servers });
   const samples: Sample[] = [];
   const counts = { writes: 0, errors: 0 };
   const startMs = performance.now();

@@ -12,7 +12,7 @@
  */
 import { parseArgs } from "@std/cli/parse-args";
 import Table from "cli-table3";
-import type { DraftyClient } from "../src/client/mod.ts";
+import type { RpcClient } from "../src/client/mod.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import type { Acknowledged } from "../tests/chaos/stored_logs.ts";
 import { sleep } from "../tests/chaos/waiting.ts";
@@ -42,7 +42,7 @@ export class SteadyWriters implements AsyncDisposable {
   /** Writes that were not acknowledged, a sentence each. There must be none. */
   readonly failures: string[] = [];
 
-  readonly #clients: readonly DraftyClient[];
+  readonly #clients: readonly RpcClient[];
   readonly #loops: Promise<unknown>;
   #isStopped = false;
 
@@ -88,7 +88,7 @@ export class SteadyWriters implements AsyncDisposable {
     for (const client of this.#clients) client.close();
   }
 
-  async #run(client: DraftyClient, key: string): Promise<void> {
+  async #run(client: RpcClient, key: string): Promise<void> {
     for (let count = 0; !this.#isStopped; count++) {
       const beganMs = performance.now();
       const value = `${count}`;

@@ -9,7 +9,7 @@
  */
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { commandOf } from "../src/cli/self.ts";
-import { DraftyClient } from "../src/client/mod.ts";
+import { RpcClient } from "../src/client/mod.ts";
 
 export interface Load {
   readonly work: "put" | "get";
@@ -57,7 +57,7 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
     for (const { address } of cluster.nodes) cluster.start(address.id);
     const clients: Client[] = Array.from(
       { length: 4 },
-      () => new DraftyClient({ servers: cluster.servers, timeoutMs: 30_000, ...(token && { token }) }),
+      () => new RpcClient({ servers: cluster.servers, timeoutMs: 30_000, ...(token && { token }) }),
     );
     for (const client of clients) await client.put("warm", VALUE);
     Deno.env.set("DENO_KV_ACCESS_TOKEN", token ?? "any");

@@ -25,7 +25,7 @@ async function measure(isAtFollower: boolean): Promise<string[]> {
   await using cluster = await TestCluster.start();
   await using store = await connect({ servers: cluster.servers });
   await store.put("k", "v");
-  const { version } = await store.snapshot([{ prefix: "k" }]);
+  const { version } = await store.getRanges([{ prefix: "k" }]);
   const changes = store.watch({ prefix: "k" }, { after: version })[Symbol.asyncIterator]();
   const putAndHear = () => Promise.all([changes.next(), store.put("k", "v")]);
   await putAndHear();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { DraftyClient } from "../src/client/mod.ts";
+import type { RpcClient } from "../src/client/mod.ts";
 import type { TestCluster } from "../tests/chaos/cluster.ts";
 
 const VALUE = new Uint8Array(256).fill(0x78);
@@ -39,7 +39,7 @@ export async function fill(cluster: TestCluster, options: FillOptions): Promise<
   let begun = 0;
   let written = 0;
   const clients = Array.from({ length: CLIENTS }, () => cluster.client({ timeoutMs: TIMEOUT_MS }));
-  const loop = async (client: DraftyClient) => {
+  const loop = async (client: RpcClient) => {
     while (begun < count && performance.now() < endMs) {
       await client.put(keyOfWrite(begun++, keys, isInOrder), VALUE);
       if (++written % 100_000 === 0) onProgress?.(written);
@@ -65,7 +65,7 @@ export interface Latencies {
 
 /** Puts that go on, `inFlight` at a time, until it is disposed of. */
 export class SteadyWrites implements AsyncDisposable {
-  readonly #client: DraftyClient;
+  readonly #client: RpcClient;
   readonly #keys: number;
   readonly #done: Promise<unknown>;
   #isStopped = false;

@@ -13,8 +13,8 @@ const ROOT = new URL("../", import.meta.url);
 /** What the package consists of: the client and what it imports. */
 const FOLDERS = ["src/client", "src/encodings", "packraft"] as const;
 const ENTRIES = {
-  ".": "src/client/mod",
-  "./client": "src/client/mod",
+  ".": "src/client/public",
+  "./client": "src/client/public",
   "./packraft": "packraft/mod",
 } as const;
 

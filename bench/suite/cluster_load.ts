@@ -27,7 +27,7 @@ export interface ClusterLoad {
   readonly seconds: number;
   readonly keys?: number;
   readonly valueBytes?: number;
-  readonly isOneShot?: boolean;
+  readonly oneShot?: boolean;
 }
 
 /** Calls `use` with a cluster that has a leader. No node may end by itself meanwhile. */
@@ -46,8 +46,8 @@ export async function withCluster<Result>(
 
 /** Warms up, and measures. */
 export async function loadCluster(cluster: TestCluster, load: ClusterLoad): Promise<LoadFigures> {
-  const { work, inflight, seconds, keys = USUAL_KEYS, valueBytes = USUAL_VALUE_BYTES, isOneShot } = load;
-  using clients = new LoadClients(cluster.servers, connectionsFor(inflight), isOneShot);
+  const { work, inflight, seconds, keys = USUAL_KEYS, valueBytes = USUAL_VALUE_BYTES, oneShot } = load;
+  using clients = new LoadClients(cluster.servers, connectionsFor(inflight), oneShot);
   const value = benchValue(valueBytes);
   return await runLoad(clients, { work, inflight, seconds, warmUpSeconds: WARM_UP_SECONDS, keys, value });
 }

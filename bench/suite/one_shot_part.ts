@@ -17,7 +17,7 @@ export async function measureOneShot({ seconds, say }: Context): Promise<Figure[
     for (const work of ["put", "get"] as const) {
       for (const inflight of INFLIGHTS) {
         say(loadName(work, inflight));
-        const load = await loadCluster(cluster, { work, inflight, seconds, keys: KEYS, isOneShot: true });
+        const load = await loadCluster(cluster, { work, inflight, seconds, keys: KEYS, oneShot: true });
         figures.push(...figuresOfLoad(loadName(`one-shot ${work}`, inflight), load));
       }
     }

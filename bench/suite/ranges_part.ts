@@ -5,7 +5,7 @@
  * @module
  */
 import { benchKey, LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
-import { connect, type DraftyStore } from "../../src/client/mod.ts";
+import { type Client, connect } from "../../src/client/mod.ts";
 import type { TestCluster } from "../../tests/chaos/cluster.ts";
 import { takeSnapshot } from "../recovery_cluster.ts";
 import { preloadCluster, USUAL_VALUE_BYTES, withCluster } from "./cluster_load.ts";
@@ -79,7 +79,7 @@ async function readDrafty(
 
 /** Reads pages until it is over, so that the puts never have the cluster to themselves. */
 async function readPages(
-  store: DraftyStore,
+  store: Client,
   direction: Direction,
   keys: number,
   over: AbortSignal,
@@ -90,7 +90,7 @@ async function readPages(
   const loop = async () => {
     for (let beganMs = performance.now(); !over.aborted;) {
       const key = benchKey(Math.floor(Math.random() * keys));
-      await store.list(reverse ? { before: key } : { from: key }, { limit: PAGE_SIZE, reverse }).toArray();
+      await store.list(reverse ? { end: key } : { start: key }, { limit: PAGE_SIZE, reverse }).toArray();
       const nowMs = performance.now();
       if (nowMs >= fromMs) latencies.add(nowMs - beganMs);
       beganMs = nowMs;

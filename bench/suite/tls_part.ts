@@ -5,7 +5,7 @@
  * @module
  */
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { DraftyClient } from "../../src/client/mod.ts";
+import { RpcClient } from "../../src/client/mod.ts";
 import { processorNsOf } from "../processor_time.ts";
 import { selfCommandOf } from "../self_command.ts";
 import { TlsFiles } from "../tls_files.ts";
@@ -30,7 +30,7 @@ type Work = typeof WORKS[number];
 
 class Side {
   readonly #cluster: LocalCluster;
-  readonly #clients: readonly DraftyClient[];
+  readonly #clients: readonly RpcClient[];
 
   constructor(cluster: LocalCluster, ca: string | undefined) {
     for (const { address } of cluster.nodes) cluster.start(address.id);
@@ -38,7 +38,7 @@ class Side {
     const tls = ca === undefined ? {} : { tls: { ca } };
     this.#clients = Array.from(
       { length: CLIENT_COUNT },
-      () => new DraftyClient({ servers: cluster.servers, timeoutMs: TIMEOUT_MS, ...tls }),
+      () => new RpcClient({ servers: cluster.servers, timeoutMs: TIMEOUT_MS, ...tls }),
     );
   }
 

@@ -3,7 +3,7 @@
 //     deno run --allow-net --allow-read --allow-write node.ts
 //
 // In a project of your own, let "@drafty/drafty" be the mod.ts of your checkout, as deno.json does here.
-import { parseClusterConfig, RpcClient, startNode } from "@drafty/drafty";
+import { connect, parseClusterConfig, startNode } from "@drafty/drafty";
 
 const config = parseClusterConfig(
   `
@@ -17,8 +17,8 @@ const config = parseClusterConfig(
 );
 const node = await startNode({ config, node: 1, dataDirectory: "data", log: () => {} });
 
-using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 9001 }] });
+await using client = await connect("127.0.0.1:9001");
 await client.put("colour", "green");
-console.log(new TextDecoder().decode(await client.get("colour")));
+console.log((await client.get("colour"))?.text);
 
 await node.stop();

@@ -1,6 +1,6 @@
 /**
- * The client library. It finds the leader, follows redirects, and retries until it has an answer or the time is up. A
- * write takes effect once, however often the client has to send it.
+ * The RPC layer: leader discovery, redirects, retries and exactly-once writes. It is internal; applications use the
+ * `Client` that `connect()` returns.
  *
  * @module
  */
@@ -8,12 +8,14 @@ import {
   type ClientRequest,
   type ClientRequestOf,
   type ClientResponse,
+  type ClientResponseOf,
   type ConsoleResponse,
   type ExplainResponse,
   MAX_COMMAND_BYTES,
   MAX_QUESTION_BYTES,
+  type Member,
   type MemberAddress,
-  type Pair,
+  type MembersResponse,
   type PingResponse,
   type ReadMode,
   type SightResponse,
@@ -28,44 +30,38 @@ import { OutcomeUnknownError } from "./errors.ts";
 import { eventPlatformOf } from "./transport/event_platform.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { interruptible } from "./interruptible.ts";
-import { checkAddress, type ClusterMember, type ClusterMembers, isAt } from "./members.ts";
+import { checkAddress, isAt } from "./members.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
   checkedOptions,
   checkWhole,
   type ClientOptions,
+  type QueryOptions,
   type StateMachineCallOptions,
 } from "./options.ts";
 import { type Page, PageQueue } from "./transport/page_queue.ts";
-import type { EventBatch, QueryResult, StalePairs, StaleRead } from "./read_results.ts";
+import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
 
-const PAGES_OPTIONS: OptionSchema = { ...CALL_OPTIONS, stale: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
 const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean" };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
 const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverNumber: "any" };
 
 /**
- * A client of a cluster. Any number of requests may be under way at once; they share one connection to the leader.
- *
- * ```ts ignore
- * import { RpcClient } from "@drafty/drafty/client";
- *
- * using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 9001 }] });
- * await client.put("colour", "green");
- * const value = await client.get("colour");
- * ```
+ * Sends wire requests to a cluster. Concurrent requests share one connection to the leader.
  *
  * All methods reject with a `ClientError`: `NoLeaderError`, `UnreachableError`, `TimeoutError`, `OutcomeUnknownError`
  * (a write may have taken effect), `ClientClosedError`, `PermissionError` or `RequestError`. A call that its `signal`
  * ends rejects with the reason of the signal. Strings are sent as UTF-8. The client does not copy bytes, and may have
  * to send them again: do not change a `Uint8Array` before the promise has settled.
+ *
+ * @internal
  */
 export class RpcClient {
   /** How many servers the client was told of. */
@@ -73,7 +69,7 @@ export class RpcClient {
   readonly #options: ClientOptions;
   readonly #caller: Caller;
   readonly #writer: Writer;
-  readonly #readFrom: "leader" | "any";
+  readonly readFrom: "leader" | "any";
 
   /** Does not connect yet: the first request does. Throws a `RequestError` if an option is wrong. */
   constructor(options: ClientOptions) {
@@ -83,7 +79,7 @@ export class RpcClient {
     this.serverCount = checked.servers.length;
     const platform = eventPlatformOf(checked.platform);
     this.#caller = new Caller({ ...checked, platform });
-    this.#readFrom = checked.readFrom;
+    this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }
 
@@ -117,46 +113,35 @@ export class RpcClient {
    * values.
    */
   get(key: Uint8Array | string, options?: CallOptions): Promise<Uint8Array | undefined> {
-    return this.#get(key, this.#readFrom, options, ({ value }) => value);
+    const call = new Promise<Uint8Array | undefined>((resolve, reject) => {
+      validateOptions("get()", options, CALL_OPTIONS);
+      const request = { type: "GetRequest", key: checkedKey(key), mode: this.readFrom } as const;
+      const answered = (responses: readonly ClientResponse[]) => {
+        const { found, value } = expected(responses[0], "GetResponse");
+        resolve(found ? value : undefined);
+      };
+      this.#caller.call(request, this.#caller.limits(options), { answered, failed: reject });
+    });
+    return unlessAborted(call, options?.signal);
   }
 
-  /** The value of a key as the first node that answers has it, and how old that state may be. */
-  getStale(key: Uint8Array | string, options?: CallOptions): Promise<StaleRead> {
-    return this.#get(key, "stale", options, (read) => read);
+  /** Sends a read request that has no method of its own, and returns every page of its response. */
+  async call<Type extends ClientResponse["type"]>(
+    request: ClientRequest,
+    responseType: Type,
+    options?: CallOptions,
+  ): Promise<[ClientResponseOf<Type>, ...ClientResponseOf<Type>[]]> {
+    const [first, ...rest] = await this.#read(request, options);
+    return [expected(first, responseType), ...rest.map((page) => expected(page, responseType))];
   }
 
-  /** All pairs as they were at one moment, in the order of their keys' bytes. */
-  async data(options?: CallOptions): Promise<Pair[]> {
-    validateOptions("data()", options, CALL_OPTIONS);
-    const responses = await this.#read({ type: "DataRequest", mode: this.#readFrom }, options);
-    return responses.flatMap((response) => [...expected(response, "DataResponse").pairs]);
-  }
-
-  /** All pairs as the first node that answers has them, and how old that state may be. */
-  async dataStale(options?: CallOptions): Promise<StalePairs> {
-    validateOptions("dataStale()", options, CALL_OPTIONS);
-    const responses = await this.#read({ type: "DataRequest", mode: "stale" }, options);
-    const pages = responses.map((response) => expected(response, "DataResponse"));
-    const [first] = pages;
-    return {
-      pairs: pages.flatMap(({ pairs }) => [...pairs]),
-      appliedIndex: first?.appliedIndex ?? 0,
-      ageMs: first?.isAgeKnown === true ? first.ageMs : undefined,
-    };
-  }
-
-  /**
-   * All pairs as they were at one moment, page by page. The first pages arrive before the node has sent the last. Memory
-   * holds those that the loop has not taken yet. If the node goes away before the end, this fails: read again from the
-   * start.
-   */
-  async *pages(options?: CallOptions & { readonly stale?: boolean }): AsyncGenerator<StalePairs, void> {
-    validateOptions("pages()", options, PAGES_OPTIONS);
-    const mode = options?.stale === true ? "stale" : this.#readFrom;
-    for await (const page of this.#stream({ type: "DataRequest", mode }, options)) {
-      const { pairs, appliedIndex, isAgeKnown, ageMs } = expected(page, "DataResponse");
-      yield { pairs, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
-    }
+  /** Like `call()`, but yields the pages as they arrive. It does not retry after the first page. */
+  async *stream<Type extends ClientResponse["type"]>(
+    request: ClientRequest,
+    responseType: Type,
+    options?: CallOptions,
+  ): AsyncGenerator<ClientResponseOf<Type>, void> {
+    for await (const page of this.#stream(request, options)) yield expected(page, responseType);
   }
 
   /**
@@ -185,31 +170,15 @@ export class RpcClient {
     return unlessAborted(call, options?.signal);
   }
 
-  /** Asks that state machine a question. Linearizable: the answers reflect every command that was answered before. */
+  /** Queries the state machine. Linearizable unless `stale` is set. */
   async query(
     question: Uint8Array | string,
-    options?: StateMachineCallOptions,
-  ): Promise<readonly Uint8Array[]> {
-    validateOptions("query()", options, MACHINE_OPTIONS);
-    const { results: answers } = await this.queryOnce(question, options);
-    return answers;
-  }
-
-  /** The same answers, and which state they come from. */
-  async queryOnce(
-    question: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly stale?: boolean },
+    options?: QueryOptions,
   ): Promise<QueryResult> {
-    validateOptions("queryOnce()", options, QUERY_OPTIONS);
-    const mode = options?.stale === true ? "stale" : this.#readFrom;
-    const responses = await this.#read(queryOf(question, mode, options), options);
-    const pages = responses.map((response) => expected(response, "QueryResponse"));
-    const [first] = pages;
-    return {
-      results: pages.flatMap(({ answers }) => [...answers]),
-      appliedIndex: first?.appliedIndex ?? 0,
-      ageMs: first?.isAgeKnown === true ? first.ageMs : undefined,
-    };
+    validateOptions("query()", options, QUERY_OPTIONS);
+    const mode = options?.stale === true ? "stale" : this.readFrom;
+    const pages = await this.call(queryOf(question, mode, options), "QueryResponse", options);
+    return { results: pages.flatMap(({ answers }) => answers), ...readAge(pages[0]) };
   }
 
   /**
@@ -219,13 +188,13 @@ export class RpcClient {
    */
   async *queryStream(
     question: Uint8Array | string,
-    options?: StateMachineCallOptions & { readonly stale?: boolean },
+    options?: QueryOptions,
   ): AsyncGenerator<QueryResult, void> {
-    validateOptions("answers()", options, QUERY_OPTIONS);
-    const request = queryOf(question, options?.stale === true ? "stale" : this.#readFrom, options);
+    validateOptions("queryStream()", options, QUERY_OPTIONS);
+    const request = queryOf(question, options?.stale === true ? "stale" : this.readFrom, options);
     for await (const page of this.#stream(request, options)) {
-      const { answers, appliedIndex, isAgeKnown, ageMs } = expected(page, "QueryResponse");
-      yield { results: answers, appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
+      const response = expected(page, "QueryResponse");
+      yield { results: response.answers, ...readAge(response) };
     }
   }
 
@@ -270,7 +239,7 @@ export class RpcClient {
   }
 
   /** The members of the cluster. Linearizable. */
-  async members(options?: CallOptions): Promise<ClusterMembers> {
+  async members(options?: CallOptions): Promise<MembersResponse> {
     validateOptions("members()", options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "MembersRequest" }, options);
     return expected(response, "MembersResponse");
@@ -280,7 +249,7 @@ export class RpcClient {
    * Adds a node as a learner. The leader sends it everything, but it does not count for majorities. When it has caught
    * up, it becomes a voter by itself. Resolves to the members when the learner is committed.
    */
-  async register(id: number, address: MemberAddress, options?: CallOptions): Promise<ClusterMembers> {
+  async register(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("register()", options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#change(
@@ -291,7 +260,7 @@ export class RpcClient {
   }
 
   /** Removes a member. The cluster tells that node, and the node stops. */
-  async deregister(id: number, options?: CallOptions): Promise<ClusterMembers> {
+  async deregister(id: number, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("deregister()", options, CALL_OPTIONS);
     const nowhere = { host: "", peerPort: 0, clientPort: 0 };
     return await this.#change(
@@ -302,7 +271,7 @@ export class RpcClient {
   }
 
   /** Tells the cluster the new address of a member. */
-  async move(id: number, address: MemberAddress, options?: CallOptions): Promise<ClusterMembers> {
+  async move(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
     validateOptions("move()", options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#change({ change: "move", id, ...address }, options, (member) => isAt(member, address));
@@ -387,28 +356,6 @@ export class RpcClient {
 
   // ------------------------------------------------------------------------------------------- within
 
-  #get<Result>(
-    key: Uint8Array | string,
-    mode: ReadMode,
-    options: CallOptions | undefined,
-    resultOf: (read: StaleRead) => Result,
-  ): Promise<Result> {
-    const call = new Promise<Result>((resolve, reject) => {
-      validateOptions(mode === "stale" ? "getStale()" : "get()", options, CALL_OPTIONS);
-      const request = { type: "GetRequest", key: checkedKey(key), mode } as const;
-      const answered = (responses: readonly ClientResponse[]) => {
-        const { found, value, appliedIndex, isAgeKnown, ageMs } = expected(responses[0], "GetResponse");
-        resolve(resultOf({
-          value: found ? value : undefined,
-          appliedIndex,
-          ageMs: isAgeKnown ? ageMs : undefined,
-        }));
-      };
-      this.#caller.call(request, this.#caller.limits(options), { answered, failed: reject });
-    });
-    return unlessAborted(call, options?.signal);
-  }
-
   /**
    * A change of the members has no session that would make it take effect once. If an earlier attempt may have
    * succeeded, a refusal can be the result of that success. So the client then looks at the members.
@@ -416,8 +363,8 @@ export class RpcClient {
   async #change(
     fields: Omit<ClientRequestOf<"ChangeMembersRequest">, "type">,
     options: CallOptions | undefined,
-    isDone: (member: ClusterMember | undefined) => boolean,
-  ): Promise<ClusterMembers> {
+    isDone: (member: Member | undefined) => boolean,
+  ): Promise<MembersResponse> {
     checkWhole("id", fields.id, 1);
     try {
       const [response] = await this.#read({ type: "ChangeMembersRequest", ...fields }, options);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type AtomicResult, DraftyError, type Fault } from "../../packraft/mod.ts";
+import { DraftyError, type Fault } from "../../packraft/mod.ts";
 
 /** The codes of all failures. */
 export type ClientErrorCode =
@@ -216,7 +216,7 @@ export class ProtocolError extends ClientError {
   override readonly mayHaveTakenEffect = true;
 }
 
-/** The store refused a write that it understood: a sum on a text, or a lease that has ended. Nothing was done. */
+/** The store rejected a write, which had no effect. `reason` says why, for example "notU64" or "noSuchLease". */
 export class RejectedError extends ClientError {
   /** Tells it from other errors where the class is not at hand. */
   override readonly name = "RejectedError";
@@ -224,13 +224,6 @@ export class RejectedError extends ClientError {
   override readonly code = "rejected";
   /** Who can do something about it. */
   override readonly fault = "caller";
-  /** The reason of the store, in one word. */
-  declare readonly reason: AtomicResult["refusal"];
-
-  /** The message is one line for people. */
-  constructor(message: string, reason: AtomicResult["refusal"]) {
-    super(message, reason);
-  }
 }
 
 /** Somebody else held the lock until the time to wait was up. */

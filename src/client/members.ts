@@ -1,16 +1,10 @@
 /**
- * The members of a cluster, as the client library gives them.
+ * Validates and compares member addresses.
  *
  * @module
  */
-import { MAX_PORT, type Member, type MemberAddress, type MembersResponse } from "../../packraft/mod.ts";
+import { MAX_PORT, type Member, type MemberAddress } from "../../packraft/mod.ts";
 import { checkHost, checkWhole } from "./options.ts";
-
-/** A member of a cluster. */
-export type ClusterMember = Member;
-
-/** The members of a cluster, as the configuration at `index` of the log names them. */
-export type ClusterMembers = Omit<MembersResponse, "type">;
 
 export function checkAddress({ host, peerPort, clientPort }: MemberAddress): void {
   checkHost("host", host);
@@ -20,7 +14,7 @@ export function checkAddress({ host, peerPort, clientPort }: MemberAddress): voi
 
 /** Whether a member has this address. */
 export function isAt(
-  member: ClusterMember | undefined,
+  member: Member | undefined,
   { host, peerPort, clientPort, endpoints = [] }: MemberAddress,
 ): boolean {
   return member?.host === host && member.peerPort === peerPort && member.clientPort === clientPort &&

@@ -28,7 +28,7 @@ export interface ClientOptions {
   /** The client addresses of some or all nodes. The client tries them in this order, but silent ones last. */
   readonly servers: readonly ServerAddress[];
   /**
-   * The name and the uid of the cluster that the client may talk to; `status()` returns both. The client sends no
+   * The name and the uid of the cluster that the client may talk to; `cluster.status()` returns both. The client sends no
    * request to a node of another cluster. By default it accepts any cluster, and stays with the first one that answers.
    */
   readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
@@ -82,6 +82,15 @@ export interface StateMachineCallOptions extends CallOptions {
   readonly machine?: string | undefined;
 }
 
+/** The options of a read. */
+export interface ReadOptions extends CallOptions {
+  /** Reads a node's local state, which works without a quorum but may miss recent writes. */
+  readonly stale?: boolean | undefined;
+}
+
+/** The options of a state machine query. */
+export interface QueryOptions extends StateMachineCallOptions, ReadOptions {}
+
 export const CLIENT_OPTIONS: OptionSchema<ClientOptions> = {
   servers: "any",
   cluster: "any",
@@ -111,7 +120,7 @@ export function checkedOptions(options: ClientOptions) {
   if (typeof options !== "object" || options === null) {
     throw new RequestError(`options is ${kindOf(options)}; give at least { servers: [{ host, port }] }`);
   }
-  validateOptions("RpcClient()", options, CLIENT_OPTIONS);
+  validateOptions("client options", options, CLIENT_OPTIONS);
   validateOptions("cluster", options.cluster, { id: "any", uid: "any" });
   const { servers, clientId, readFrom = "leader" } = options;
   if (!Array.isArray(servers)) {

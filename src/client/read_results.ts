@@ -1,43 +1,32 @@
 /**
- * What reads return besides a value: how old it is, several pairs, and the answers and news of a state machine.
+ * The results of state machine queries and subscriptions.
  *
  * @module
  */
-import type { Pair } from "../../packraft/mod.ts";
+import type { AgeFields } from "../../packraft/mod.ts";
 
-/** How current a read is. */
+/** How up to date a read is. */
 export interface ReadAge {
-  /** The read shows the state right after the entry with this index. */
+  /** The read reflects the log up to and including this index. */
   readonly appliedIndex: number;
-  /**
-   * In ms. The read includes every write that was answered longer than this before the call. Undefined if the node
-   * cannot tell yet.
-   */
+  /** The read includes every write acknowledged more than this many ms before the call. Undefined if unknown. */
   readonly ageMs: number | undefined;
 }
 
-/** A value as one node has it; that node asked no other. */
-export interface StaleRead extends ReadAge {
-  /** Undefined if the key does not exist. */
-  readonly value: Uint8Array | undefined;
-}
-
-/** Pairs in the order of their keys' bytes. */
-export interface StalePairs extends ReadAge {
-  /** All of them. */
-  readonly pairs: readonly Pair[];
-}
-
-/** The answers of a state machine to one question. */
+/** The response to a query, or one page of it. */
 export interface QueryResult extends ReadAge {
-  /** In the order in which the machine gave them. */
+  /** In the order in which the state machine returned them. */
   readonly results: readonly Uint8Array[];
 }
 
-/** News of a state machine. */
+/** One response of a subscription. */
 export interface EventBatch {
-  /** In the order in which it happened. */
+  /** Oldest first. May be empty. */
   readonly events: readonly Uint8Array[];
-  /** The news up to the entry with this index is complete; 0 while more is to come. */
+  /** All events up to this log index have been delivered; 0 if more are pending. */
   readonly progressIndex: number;
+}
+
+export function readAge({ appliedIndex, isAgeKnown, ageMs }: AgeFields): ReadAge {
+  return { appliedIndex, ageMs: isAgeKnown ? ageMs : undefined };
 }

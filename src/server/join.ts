@@ -10,6 +10,9 @@ import {
   ClusterMismatchError,
   FailedPreconditionError,
   nameOf,
+  RpcClient,
+  type ServerAddress,
+  type TlsOptions,
   UnauthenticatedError,
 } from "../client/mod.ts";
 import { ConfigError } from "../config/mod.ts";
@@ -30,7 +33,25 @@ const REMINDER_MS = 30_000;
 /** To ask again does not help with these: a person has to fix something, or wants no more waiting. */
 const LASTING_ERRORS: readonly ClientError["code"][] = ["clusterMismatch", "unauthenticated", "clientClosed"];
 
-/** What a node needs of an `RpcClient` to join a cluster. */
+/** How a new node reaches the cluster that it joins. */
+export interface JoinOptions {
+  /** The client addresses of one or more members. */
+  readonly servers: readonly ServerAddress[];
+  /** Required if the cluster uses authentication. */
+  readonly token?: string | undefined;
+  /** Required if the cluster uses TLS. */
+  readonly tls?: TlsOptions | undefined;
+  /** Allows sending `token` without TLS. Use it only on a trusted network. */
+  readonly insecure?: boolean | undefined;
+  /** Cancels the wait: `startNode()` rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * The RPCs that joining needs. The CLI and tests supply their own client.
+ *
+ * @internal
+ */
 export interface JoiningClient {
   /** The name of the cluster, and its uid; that is empty until the node knows it. */
   status(
@@ -56,6 +77,26 @@ export interface JoiningClient {
  * @throws {IdentityError} if the node is no member, and has data of another cluster
  */
 export async function membersToJoin(
+  join: JoinOptions | JoiningClient,
+  options: NodeOptions,
+  log: Log,
+): Promise<Configuration | undefined> {
+  if ("members" in join) return await waitForMembership(join, options, log);
+  const { signal, ...clientOptions } = join;
+  signal?.throwIfAborted();
+  using client = new RpcClient(clientOptions);
+  const close = () => client.close();
+  signal?.addEventListener("abort", close);
+  try {
+    return await waitForMembership(client, options, log);
+  } catch (error) {
+    throw signal?.aborted ? signal.reason : error;
+  } finally {
+    signal?.removeEventListener("abort", close);
+  }
+}
+
+async function waitForMembership(
   client: JoiningClient,
   options: NodeOptions,
   tell: Log,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export type { JoiningClient } from "./join.ts";
+export type { JoinOptions } from "./join.ts";
 export { type ServingOptions, startNode, startNodeWith } from "./serve.ts";
 export { type OpenDoor, openDoor } from "../http/server.ts";
 export { RELAY_HOST } from "../http/transport/socket_pairs.ts";

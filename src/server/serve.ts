@@ -22,7 +22,7 @@ import type { AccessPolicy } from "../auth/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import { textOfFamilies } from "../observability/metrics/mod.ts";
 import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/server.ts";
-import { type JoiningClient, membersToJoin } from "./join.ts";
+import { type JoiningClient, type JoinOptions, membersToJoin } from "./join.ts";
 import { withOwnMachine } from "./state_machine_guard.ts";
 
 type MemberAddress = RunningNode["address"];
@@ -35,10 +35,10 @@ export interface ServingOptions extends NodeOptions {
   /** Returns the advice that the page of the node shows, in the words of the program that runs it. */
   readonly adviseOnCluster?: ClusterAdviser;
   /**
-   * An `RpcClient` of the running cluster that this node joins. The start waits until the node is registered there;
-   * close the client to give up. Give it at every start: a node with data does not wait for a silent cluster.
+   * The running cluster to join. Startup waits until the node has been added as a member. Pass it on every start: a
+   * node that has data does not wait for an unreachable cluster.
    */
-  readonly join?: JoiningClient | undefined;
+  readonly join?: JoinOptions | JoiningClient | undefined;
 }
 
 /**

@@ -42,7 +42,7 @@ browserTest(
     await page.getByRole("row", { name: /users.*1.*ada/ }).waitFor();
     await requireOpenToAll(page, "with keys");
 
-    const { leader } = await store.cluster.ping();
+    const { leader } = await store.cluster.members();
     const next = leader === 2 ? 3 : 2;
     const actions = page.getByRole("group", { name: `Actions for node ${next}` });
     await actions.getByRole("button", { name: "Let it lead" }).click();
@@ -51,7 +51,7 @@ browserTest(
     await page.getByText(`Node ${next} leads now.`).waitFor();
     await page.keyboard.press("Escape");
     await page.getByRole("img", { name: new RegExp(`node ${next} leads`) }).waitFor();
-    assertEquals((await store.cluster.ping()).leader, next);
+    assertEquals((await store.cluster.members()).leader, next);
   },
 );
 

@@ -9,6 +9,7 @@ import type { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 import { sleep } from "./waiting.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 export interface WorkloadOptions {
   readonly servers: readonly ServerAddress[];
@@ -135,7 +136,7 @@ class ClientSession {
     const { recorder, keys } = this.#options;
     const ids = keys.map((key) => recorder.invoke({ client: this.#number, kind: "get", key }));
     return this.#settle(ids, async () => {
-      const pairs = await this.#client.data();
+      const pairs = await readAll(this.#client);
       const values = new Map(pairs.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
       for (const [at, key] of keys.entries()) {
         const id = ids[at];

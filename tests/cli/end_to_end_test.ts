@@ -8,6 +8,7 @@ import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { failureText, permitted } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/end_to_end.golden" with { type: "text" };
+import { readAll } from "../client/raw_reads.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -136,7 +137,7 @@ clusterTest(
 
     const decoder = new TextDecoder();
     const found = new Map(
-      (await client.data()).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
+      (await readAll(client)).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
     );
     for (const [key, value] of acknowledged) assertEquals(found.get(key), value, key);
     assert(acknowledged.size > 16, `${acknowledged.size} writes were acknowledged`);

@@ -26,6 +26,7 @@ import {
   UnreachableError,
 } from "../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "./fake_server.ts";
+import { getStale, readAll } from "./raw_reads.ts";
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
@@ -149,10 +150,10 @@ netTest(
     });
     using client = clientOf([server]);
     const keys = Array.from({ length: 200 }, (_, i) => new Uint8Array([0, i]));
-    const pairs = await client.data();
+    const pairs = await readAll(client);
     const values = await Promise.all(keys.map((key) => client.get(key)));
     const later = await Promise.all(keys.toReversed().map((key) => client.get(key)));
-    await Promise.all(keys.map((key) => client.getStale(key)));
+    await Promise.all(keys.map((key) => getStale(client, key)));
     assertEquals(values, keys.map(valueOf));
     assertEquals(later.toReversed(), values);
     for (const { key, value } of pairs) assertEquals(value, valueOf(key));
@@ -187,7 +188,7 @@ netTest("put() sends keys and values of any text and length as their UTF-8", asy
   }
 });
 
-netTest("data() joins the pages of an answer in their order", async (serve) => {
+netTest("call() joins the pages of an answer in their order", async (serve) => {
   const page = (more: boolean, ...keys: string[]): ClientResponse => ({
     type: "DataResponse",
     ...AGE,
@@ -196,7 +197,7 @@ netTest("data() joins the pages of an answer in their order", async (serve) => {
   });
   const server = serve(() => [page(true, "a", "b"), page(true), page(false, "c")]);
   using client = clientOf([server]);
-  const keys = (await client.data()).map(({ key }) => new TextDecoder().decode(key));
+  const keys = (await readAll(client)).map(({ key }) => new TextDecoder().decode(key));
   assertEquals(keys, ["a", "b", "c"]);
 });
 
@@ -211,14 +212,14 @@ netTest("get() takes its answer, whatever pages a confused node sends before it"
   assertEquals(await client.get(KEY), VALUE);
 });
 
-netTest("data() starts again elsewhere when the node goes between two pages", async (serve) => {
+netTest("call() starts again elsewhere when the node goes between two pages", async (serve) => {
   const pair = { key: KEY, value: VALUE };
   const whole = serve(() => ({ type: "DataResponse", more: false, ...AGE, pairs: [pair] }));
   const broken = serve(
     () => [{ type: "DataResponse", more: true, ...AGE, pairs: [pair, pair] }, errorResponse("shuttingDown")],
   );
   using client = clientOf([broken, whole]);
-  assertEquals(await client.data(), [pair]);
+  assertEquals(await readAll(client), [pair]);
 });
 
 netTest("put() matches answers that come in another order by their ids", async (serve) => {
@@ -487,7 +488,7 @@ netTest("a signal ends a call at once, with its reason, and no further attempt i
   const calls: ((options: CallOptions) => Promise<unknown>)[] = [
     (options) => client.put("k", "v", options),
     (options) => client.get("k", options),
-    (options) => client.data(options),
+    (options) => readAll(client, options),
   ];
   const startMs = performance.now();
   for (const call of calls) {
@@ -651,7 +652,7 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
     [() => client.delete(wrong(["k"])), "key is an array; give text or a Uint8Array"],
     [() => client.get("k", { timeoutMs: 0 }), "timeoutMs is 0; give milliseconds, more than 0 and at most"],
     [() => client.get("k", { timeoutMs: Infinity }), "timeoutMs is Infinity"],
-    [() => client.data({ timeoutMs: NaN }), "timeoutMs is NaN"],
+    [() => readAll(client, { timeoutMs: NaN }), "timeoutMs is NaN"],
     [() => client.get("k", { signal: wrong("stop") }), '"signal" must be of type AbortSignal'],
     [() => client.register(1.5, address), "id is 1.5; give a whole number from 1 to"],
     [() => client.register(4, { ...address, host: "" }), 'host is ""; give a name or an IP address'],

@@ -86,7 +86,7 @@ Deno.test("the holder learns of a revocation at its next renewal", async () => {
   const granting = host.client.lease({ ttlMs: TTL_MS });
   await store.run(10, () => {});
   const lease = await granting;
-  void new StoreCalls(host.client.cluster, host).revokeLease(lease.id);
+  void new StoreCalls(host.rpc, host).revokeLease(lease.id);
   await store.run(TTL_MS / 2, () => {});
   assert(lease.signal.aborted && !lease.isAlive);
 });

@@ -20,13 +20,10 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     put: ["k", "v"],
     delete: ["k"],
     get: ["k"],
-    getStale: ["k"],
-    data: [],
-    dataStale: [],
-    pages: [],
+    call: null,
+    stream: null,
     submit: ["c"],
     query: ["q"],
-    queryOnce: ["q"],
     queryStream: ["q"],
     subscribe: ["q"],
     members: [],
@@ -62,6 +59,15 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     elect: ["l", () => {}],
     lockHolder: ["l"],
     close: null,
+  }],
+  [store.cluster, {
+    status: [],
+    members: [],
+    addMember: [1, address],
+    updateMember: [1, address],
+    removeMember: [1],
+    transferLeadership: [1],
+    snapshot: [],
   }],
   [store.atomic(), {
     check: null,
@@ -120,6 +126,14 @@ Deno.test("option values of the wrong type are rejected", async () => {
   await assertInvalid(() => store.lock("l", { value: {} as never }), "invalidOption");
   await assertInvalid(() => store.watch({}, { signal: new AbortController() as never }), "invalidOption");
   await assertInvalid(() => store.watch({ keys: "k" as never }), "invalidOption");
+});
+
+Deno.test("an option misplaced in the value or the address is rejected", async () => {
+  const value = { value: Uint8Array.of(1), encoding: "bytes", ttlMs: 1_000 } as const;
+  await assertInvalid(() => store.put("k", value), "unknownOption");
+  await assertInvalid(() => store.atomic().set("k", value), "unknownOption");
+  const withTimeout = { ...address, timeoutMs: 1 };
+  await assertInvalid(() => store.cluster.addMember(1, withTimeout), "unknownOption");
 });
 
 Deno.test("a mistaken argument never deletes everything", async () => {

@@ -43,6 +43,7 @@ export class VirtualStore {
 /** A client process with its own clock and network link. */
 export class VirtualHost implements ClientPlatform {
   readonly client: Client;
+  readonly rpc: RpcClient;
   requestDelayMs = 1;
   responseDelayMs = 1;
   /** A partitioned host loses all messages. */
@@ -55,8 +56,8 @@ export class VirtualHost implements ClientPlatform {
   constructor(store: VirtualStore, clockRate = 1) {
     this.#store = store;
     this.#clockRate = clockRate;
-    const client = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
-    this.client = new Client(new StoreCalls(client, this));
+    this.rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
+    this.client = new Client(new StoreCalls(this.rpc, this));
   }
 
   now = () => this.#store.events.nowMs * this.#clockRate;

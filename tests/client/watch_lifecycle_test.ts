@@ -85,7 +85,7 @@ Deno.test("deferred writes keep their order and do not wait for later barriers",
 watchTest("cancelling unsubscribes while a read is pending", async (client, cluster, time) => {
   using kv = await openKv(cluster.addresses, { platform: time });
   const question = questionOf("watch", { space: "", keys: [], ranges: [], afterVersion: 0 });
-  const sources = [client.watch(), kv.watch([["k"]]), client.cluster.subscribe(question)];
+  const sources = [client.watch(), kv.watch([["k"]]), client.stateMachine.subscribe(question)];
   const streams = sources.map((source) => Readable.from(source).resume());
   const reader = ReadableStream.from(client.watch()).getReader();
   const pending = reader.read();

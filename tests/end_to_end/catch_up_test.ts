@@ -10,6 +10,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const WRITE_COUNT = 10_000;
 const KEY_COUNT = 500;
@@ -31,12 +32,12 @@ testOnProcesses(`a follower that was down for ${WRITE_COUNT} writes catches up`,
       ),
     );
     assertEquals(acknowledged.length, WRITE_COUNT);
-    assertEquals((await client.data()).length, KEY_COUNT);
+    assertEquals((await readAll(client)).length, KEY_COUNT);
     await follower.start();
     await cluster.waitForEqualApplied();
     // What it has caught up with it can serve from, once the node that never was down is dead.
     await other.kill();
-    assertEquals((await client.data()).length, KEY_COUNT);
+    assertEquals((await readAll(client)).length, KEY_COUNT);
     await other.start();
     await assertAllAgree(cluster, acknowledged);
   });
@@ -62,7 +63,7 @@ testOnProcesses("one node of three refuses every request and says why", async ()
       refusalOf(() => lonely.put("key", "lost")),
       refusalOf(() => lonely.get("key")),
       refusalOf(() => lonely.delete("key")),
-      refusalOf(() => lonely.data()),
+      refusalOf(() => readAll(lonely)),
     ]);
     for (const { code, message } of refusals) {
       assertEquals(code, "noLeader");

@@ -173,7 +173,7 @@ testOnProcesses(
       await example.end(id, "SIGKILL");
       await Promise.all(steps);
       sum += steps.length;
-      assertEquals(decoder.decode((await client.query(""))[0]), `${sum}`);
+      assertEquals(decoder.decode((await client.query("")).results[0]), `${sum}`);
       example.start(id);
       await eventually(
         `node ${id} to count as far as the others`,

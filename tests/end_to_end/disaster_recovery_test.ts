@@ -5,6 +5,7 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const LIMIT_MS = 20_000;
 
@@ -32,7 +33,7 @@ testOnProcesses(
         await cluster.startAll();
         await cluster.waitForEqualApplied();
         using client = cluster.client();
-        assertEquals((await client.data()).length, 20);
+        assertEquals((await readAll(client)).length, 20);
       });
     }
   },
@@ -57,7 +58,7 @@ testOnProcesses(
       Deno.renameSync(saved, cluster.dataDirectory);
       await cluster.startAll();
       await cluster.waitForEqualApplied();
-      assertEquals((await client.data()).length, 3);
+      assertEquals((await readAll(client)).length, 3);
     });
   },
 );
@@ -80,7 +81,7 @@ testOnProcesses("a cluster that was copied without one of its nodes goes on afte
     await Promise.all(running.map((node) => node.start()));
     await eventually("a leader", LIMIT_MS, () => cluster.leader());
     using client = cluster.client();
-    assertEquals((await client.data()).length, 20);
+    assertEquals((await readAll(client)).length, 20);
     await cluster.node(3).start();
     await cluster.waitForEqualApplied();
   });
@@ -102,7 +103,11 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     await first.start();
     const { host, clientPort } = first.address;
     using survivor = new RpcClient({ servers: [{ host, port: clientPort }] });
-    await eventually("all pairs", LIMIT_MS, async () => (await survivor.dataStale()).pairs.length === 20);
+    await eventually(
+      "all pairs",
+      LIMIT_MS,
+      async () => (await readAll(survivor, { stale: true })).length === 20,
+    );
     await first.kill();
 
     const { code, output } = await runDrafty(["recover", directory, "--yes"]);
@@ -114,7 +119,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     await first.start();
     await eventually("node 1 to lead", LIMIT_MS, async () => (await cluster.status(1))?.role === "leader");
     using client = new RpcClient({ servers: [{ host, port: clientPort }] });
-    assertEquals((await client.data()).length, 20);
+    assertEquals((await readAll(client)).length, 20);
     const { index } = await client.put("more", "yes");
     assert(index > 2 ** 32, `${index}`);
 

@@ -8,6 +8,7 @@ import { withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 3);
 const decoder = new TextDecoder();
@@ -24,7 +25,7 @@ testOnProcesses(`a client loses no write in ${ROUNDS} rounds of kill -9 for the 
       await putNoted(client, acknowledged, "last round", `${round}`);
       await leader.start();
     }
-    const pairs = new Map((await client.data()).map(({ key, value }) => [
+    const pairs = new Map((await readAll(client)).map(({ key, value }) => [
       decoder.decode(key),
       decoder.decode(value),
     ]));

@@ -104,9 +104,9 @@ testOnProcesses("npm packs modules, their declarations, README and licence, and 
   }
   await Deno.writeTextFile(
     `${folder}/typed.ts`,
-    `import { RpcClient } from "@drafty/drafty/client";
+    `import { Client, Entry } from "@drafty/drafty/client";
        import { MAX_KEY_BYTES } from "@drafty/drafty/packraft";
-       export const value = (client: RpcClient): Promise<Uint8Array | undefined> => client.get("k");
+       export const value = (client: Client): Promise<Entry | undefined> => client.get("k");
        export const wrong: string = MAX_KEY_BYTES;`,
   );
   const { err } = await run(folder, Deno.execPath(), "check", "typed.ts");
@@ -143,7 +143,7 @@ for (const [runtime, [program = "", ...args], problem] of RUNTIMES) {
 /** Connects to each port, and prints whether the client would send its token there. */
 const TRUSTING = `
   import { argv, exit } from "node:process";
-  import { tlsPlatform } from "@drafty/drafty/client";
+  import { tlsPlatform } from "./node_modules/@drafty/drafty/src/client/mod.js";
   setTimeout(() => exit(1), 60000).unref(); // the limit of run() ends npx only
   const platform = tlsPlatform({ ca: ${JSON.stringify(HOME.cert)} }, "${CLUSTER}");
   for (const port of argv.slice(2).map(Number)) {
@@ -292,7 +292,7 @@ testOnProcesses("the programs in docs/client.md print what they say", async () =
 
 testOnProcesses("Deno imports the source from another project, under --allow-net alone", async () => {
   const folder = temporaryFolder();
-  const imports = { "@drafty/drafty/client": new URL("src/client/mod.ts", ROOT).href };
+  const imports = { "@drafty/drafty/client": new URL("src/client/public.ts", ROOT).href };
   await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
   await Deno.copyFile(new URL("examples/javascript/settings.js", ROOT), `${folder}/settings.js`);
   await withCluster({ nodeCount: 1 }, async (cluster) => {

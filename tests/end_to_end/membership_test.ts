@@ -12,6 +12,7 @@ import { type ProcessEnd, runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, handOver, sleep } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const WRITERS = 4;
 /** The time that clients may be without a leader, on a machine that is busy with other things. */
@@ -321,7 +322,7 @@ async function assertNoWriteSuffered(cluster: TestCluster, writers: SteadyWriter
   assertEquals(writers.failures, []);
   assertLess(slowestMs, FAILOVER_GAP_MS);
   using client = cluster.client();
-  const pairs = await client.data();
+  const pairs = await readAll(client);
   const stored = new Map(pairs.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
   for (const [key, value] of writers.lastValues()) assertEquals(stored.get(key), value, key);
 }

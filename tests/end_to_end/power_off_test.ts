@@ -10,6 +10,7 @@ import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts"
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually, PATIENCE_MS, sleep } from "../chaos/waiting.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);
 const WRITER_COUNT = 16;
@@ -28,7 +29,7 @@ testOnProcesses(
         acknowledged.push(...inRound);
         await cluster.startAll();
         using client = cluster.client();
-        const pairs = new Map((await client.data()).map(({ key, value }) => [decoder.decode(key), value]));
+        const pairs = new Map((await readAll(client)).map(({ key, value }) => [decoder.decode(key), value]));
         const missing = acknowledged.filter(({ key, value }) => {
           const stored = pairs.get(key);
           return stored === undefined || decoder.decode(stored) !== value;

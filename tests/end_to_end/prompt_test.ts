@@ -9,6 +9,7 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
+import { readAll } from "../client/raw_reads.ts";
 
 const LINES = 200;
 const LIMIT_MS = 30_000;
@@ -88,7 +89,7 @@ testOnProcesses(
       await prompt.type(lines.slice(LINES / 2).join(""));
       assertEquals([await prompt.ended(), prompt.out], [0, "OK\n".repeat(LINES)], prompt.err);
       using client = cluster.client();
-      const values = (await client.data()).map(({ value }) => new TextDecoder().decode(value));
+      const values = (await readAll(client)).map(({ value }) => new TextDecoder().decode(value));
       assertEquals(values.sort(), Array.from({ length: LINES }, (_, at) => `value number ${at}`).sort());
       await leader.start();
     });

@@ -8,6 +8,7 @@ import { RpcClient } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { PATIENCE_MS } from "../chaos/waiting.ts";
+import { getStale } from "../client/raw_reads.ts";
 
 const decoder = new TextDecoder();
 
@@ -44,13 +45,13 @@ testOnProcesses("a follower that is cut off serves stale reads only, and says ho
       readFrom: "any",
       timeoutMs: PATIENCE_MS,
     });
-    const fresh = await reader.getStale("key");
+    const fresh = await getStale(reader, "key");
     assertEquals(decoder.decode(fresh.value), "old");
     assert(fresh.ageMs !== undefined);
     const alive = cluster.nodes.find(({ id }) => id === leader);
     await Promise.all([...others, ...(alive === undefined ? [] : [alive])].map((node) => node.kill()));
     await assertRejects(() => reader.get("key", { timeoutMs: 1_000 }));
-    const stale = await reader.getStale("key");
+    const stale = await getStale(reader, "key");
     assertEquals(decoder.decode(stale.value), "old");
     assert(stale.ageMs !== undefined && stale.ageMs >= 900 && stale.ageMs > fresh.ageMs, `${stale.ageMs}`);
   });

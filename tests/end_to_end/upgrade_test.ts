@@ -14,6 +14,7 @@ import { eventually } from "../chaos/waiting.ts";
 import { APPENDED_KEY, appending } from "../kv/later_command.ts";
 import { assertAllAgree } from "./agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "./later_version.ts";
+import { getStale } from "../client/raw_reads.ts";
 
 const LATER_MODULE = fileURLToPath(new URL("later_version.ts", import.meta.url));
 const RAISED = new RegExp(`the log needs version ${LATER_VERSION}`);
@@ -78,7 +79,7 @@ testOnProcesses(
       using reader = cluster.client({
         servers: [{ host: node.address.host, port: node.address.clientPort }],
       });
-      assertEquals(new TextDecoder().decode((await reader.getStale(APPENDED_KEY)).value), "abc");
+      assertEquals(new TextDecoder().decode((await getStale(reader, APPENDED_KEY)).value), "abc");
       becomeLaterVersion(); // to read the logs
       await assertAllAgree(cluster, writers.acknowledged);
     });

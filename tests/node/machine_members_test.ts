@@ -5,6 +5,7 @@ import { encodeMembership } from "../../packraft/mod.ts";
 import {
   ClientClosedError,
   ClusterMismatchError,
+  connect,
   RequestError,
   RpcClient,
   UnauthenticatedError,
@@ -251,6 +252,43 @@ testOnLoopback(
     await fixture.client.submit("1");
   },
 );
+
+testOnLoopback("the public client administers a cluster that runs a custom state machine", async () => {
+  await using fixture = new Fixture();
+  await fixture.startFirst();
+  const servers = [fixture.server];
+  await using client = await connect({ servers, timeoutMs: 20_000 });
+  const { cluster, stateMachine } = client;
+  const { index } = await stateMachine.submit("5");
+  const status = await cluster.status();
+  assertEquals([status.node, status.leader, status.appliedIndex >= index], [1, 1, true]);
+  assertEquals((await cluster.snapshot()).index >= index, true);
+
+  await cluster.addMember(2, { ...fixture.newAddress, clientPort: 1 });
+  const { members } = await cluster.updateMember(2, fixture.newAddress);
+  assertEquals(members[1], { id: 2, role: "learner", endpoints: [], ...fixture.newAddress });
+  await fixture.start("new", { join: { servers }, machine: new Counter() });
+  await fixture.untilNewVotes();
+  await eventually(
+    "the transfer",
+    30_000,
+    () => cluster.transferLeadership(2).then(({ leader }) => leader === 2, () => false),
+  );
+  assertEquals((await cluster.removeMember(1)).members.map(({ id }) => id), [2]);
+  assertEquals(decoder.decode((await stateMachine.query("")).results[0]), "5");
+});
+
+testOnLoopback("aborting join.signal cancels the startup", async () => {
+  await using fixture = new Fixture();
+  await fixture.startFirst();
+  const controller = new AbortController();
+  const join = { servers: [fixture.server], signal: controller.signal };
+  // The node first logs when it starts to wait.
+  await assertRejects(
+    () => fixture.start("new", { join, log: () => controller.abort(new RangeError()) }),
+    RangeError,
+  );
+});
 
 testOnLoopback("a node gives up joining when its client is closed", async () => {
   await using fixture = new Fixture();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClusterMember, RpcClient } from "../../client/mod.ts";
+import type { Member, RpcClient } from "../../client/mod.ts";
 import { endOfError } from "../errors.ts";
 import { nodeList } from "../../diagnostics/explain/phrases.ts";
 
@@ -16,7 +16,7 @@ export interface LeaderWatchOptions {
   /** Returns the present client: after an interruption there is a new one. */
   readonly client: () => RpcClient;
   /** Called with the members. They are requested when another node leads. */
-  readonly learn: (members: readonly ClusterMember[]) => void;
+  readonly learn: (members: readonly Member[]) => void;
   readonly tell: (news: string) => void;
   /** Whether to show the leader at the start too, and not only when it changes. */
   readonly isGreeted: boolean;
@@ -76,7 +76,7 @@ export class LeaderWatch implements Disposable {
     this.#timer = setTimeout(() => void this.#lookOn(), LOOK_EVERY_MS);
   }
 
-  #found(leader: number, members: readonly ClusterMember[]): void {
+  #found(leader: number, members: readonly Member[]): void {
     const { learn, tell, isGreeted } = this.#options;
     learn(members);
     if (leader === this.#leader) return;

@@ -19,7 +19,7 @@ const MAX_KEYS = 100;
 
 /** What the completion knows of the cluster. */
 export interface Known {
-  readonly client: Pick<RpcClient, "pages">;
+  readonly client: Pick<RpcClient, "stream">;
   members(timeoutMs: number): Promise<readonly { readonly id: number }[]>;
 }
 
@@ -83,7 +83,8 @@ async function nodes(known: Known): Promise<string[]> {
 async function keysFrom(begun: string, { client }: Known): Promise<string[]> {
   const keys: string[] = [];
   try {
-    for await (const { pairs } of client.pages({ stale: true, timeoutMs: LIMIT_MS })) {
+    const request = { type: "DataRequest", mode: "stale" } as const;
+    for await (const { pairs } of client.stream(request, "DataResponse", { timeoutMs: LIMIT_MS })) {
       for (const pair of pairs) {
         const key = textOf(pair.key);
         if (key?.startsWith(begun) === true && !/\p{C}/u.test(key)) keys.push(key);

@@ -5,7 +5,7 @@
  */
 import {
   ClientClosedError,
-  type ClusterMember,
+  type Member,
   nameOf,
   type RpcClient,
   type ServerAddress,
@@ -40,7 +40,7 @@ export class PromptSession implements Disposable {
   readonly #given: Arguments;
   readonly #node: number | undefined;
   #asking: Asking;
-  #members: readonly ClusterMember[] = [];
+  #members: readonly Member[] = [];
   /** The addresses that the client knows. */
   #addresses: ReadonlySet<string> = new Set();
   #running: Running | undefined;
@@ -112,7 +112,7 @@ export class PromptSession implements Disposable {
   }
 
   /** The members, as the leader knows them now. */
-  async members(timeoutMs: number): Promise<readonly ClusterMember[]> {
+  async members(timeoutMs: number): Promise<readonly Member[]> {
     const { members } = await this.client.members({ timeoutMs });
     return this.#members = members;
   }
@@ -175,7 +175,7 @@ export class PromptSession implements Disposable {
   }
 
   async #addressOf(node: number): Promise<string | undefined> {
-    const isNode = ({ id }: ClusterMember) => id === node;
+    const isNode = ({ id }: Member) => id === node;
     const known = this.#members.find(isNode) ??
       (await this.members(MEMBERS_LIMIT_MS).catch(() => [])).find(isNode);
     return known && nameOf(addressOf(known));
@@ -186,6 +186,6 @@ function interrupted(): CommandError {
   return new CommandError("interrupted", "interrupted");
 }
 
-function addressOf({ host, clientPort }: ClusterMember): ServerAddress {
+function addressOf({ host, clientPort }: Member): ServerAddress {
   return { host, port: clientPort };
 }

@@ -12,7 +12,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { decodeV8Number } from "../../encodings/mod.ts";
 import { versionToCheck } from "../store/atomic_operation.ts";
-import type { WriteResult } from "../store/mod.ts";
+import type { WriteResult } from "../store/calls.ts";
 import { encodedOf, keyBytesOf } from "./entries.ts";
 import { checkCounts, checkWrite } from "./limits.ts";
 import { validateKvOptions } from "./options.ts";

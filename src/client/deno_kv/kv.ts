@@ -4,7 +4,7 @@
  * @module
  */
 import type { Range } from "../../../packraft/mod.ts";
-import type { ReadResult, StoreCalls } from "../store/mod.ts";
+import type { ReadResult, StoreCalls } from "../store/calls.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP, NO_QUEUES } from "./atomic_operation.ts";
 import { entryMaybeOf, keyBytesOf, rangeOf } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";

@@ -11,7 +11,7 @@ import { Kv } from "./kv.ts";
 
 /**
  * Opens a database whose keys are tuples: `await openKv("db1:9001,db2:9001,db3:9001")`. Any node may be down, and the
- * leader may change. It also takes the options of an `RpcClient`, such as `token`. The default `database` is the one that
+ * leader may change. It also takes the options of `connect()`, such as `token`. The default `database` is the one that
  * `Deno.openKv` sees.
  */
 export async function openKv(

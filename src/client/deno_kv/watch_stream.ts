@@ -5,7 +5,7 @@
  */
 import { CompactedError } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
-import type { StoreCalls } from "../store/mod.ts";
+import type { StoreCalls } from "../store/calls.ts";
 import { pause } from "../store/pause.ts";
 import { isRetryable, NewsWalk, type WatchOptions, type WatchStatus } from "../store/watch.ts";
 import { entryMaybeOf, rangeOf } from "./entries.ts";

@@ -76,7 +76,11 @@ const NO_PUT = 0;
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
 
-/** The commands and questions of the store. A `Client` uses them. */
+/**
+ * Encodes the commands and queries of the key-value store.
+ *
+ * @internal
+ */
 export class StoreCalls {
   /** The client that sends them. */
   readonly client: RpcClient;
@@ -151,7 +155,7 @@ export class StoreCalls {
   /** Reads several ranges as they are at one moment. */
   async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ pairs: [] as StoredPair[], count: 0, hasMore: false }));
-    const { results: answers, appliedIndex } = await this.client.queryOnce(
+    const { results: answers, appliedIndex } = await this.client.query(
       questionOf("read", read),
       forStore(options),
     );
@@ -202,7 +206,7 @@ export class StoreCalls {
 
   /** The spaces that exist. */
   async spaces(options?: CallOptions): Promise<SpaceReport[]> {
-    const answers = await this.client.query(questionOf("spaces", {}), forStore(options));
+    const { results: answers } = await this.client.query(questionOf("spaces", {}), forStore(options));
     return answers.map((answer) => decoded(SPACE_REPORT, answer));
   }
 

@@ -17,7 +17,7 @@ const DEFAULT_PORT = 9_001;
 
 /**
  * Connects to a cluster. Resolves when a node has answered. Give the addresses of all nodes, so that any of them may be
- * down: `"db1:9001,db2:9001,db3:9001"`, a list, or the options of an `RpcClient`.
+ * down: `"db1:9001,db2:9001,db3:9001"`, a list, or a `ClientOptions` object.
  */
 export async function connect(
   to: string | readonly string[] | ClientOptions,

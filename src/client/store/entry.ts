@@ -25,7 +25,7 @@ export class Entry {
   /** The time that the pair had left at the last write to any key, in ms; undefined if it has no such end. */
   readonly ttlMs: number | undefined;
 
-  /** Made from a pair as the store sent it. */
+  /** @ignore Entries come from reads and watches. */
   constructor({ key, value, encoding, version, expiresAtMs, ttlMs }: StoredPair) {
     this.key = key;
     this.value = value;

@@ -25,6 +25,7 @@ import { RequestError } from "../errors.ts";
 import { checkedBytes } from "../inputs.ts";
 import { kindOf } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
+import { Entry } from "./entry.ts";
 
 /** Bytes or text; in a database a tuple, or the bytes of an encoded tuple. */
 export type Key = string | Uint8Array | TupleKey;
@@ -86,6 +87,16 @@ function boundBytes(space: string, key: Key): Uint8Array {
 export function encodedValue(space: string, value: Value): EncodedValue {
   if (typeof value === "string" && space !== "") return { value: encodeV8(value), encoding: "v8" };
   if (typeof value === "object" && value !== null && "encoding" in value) {
+    // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
+    const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
+    if (extra !== undefined && !(value instanceof Entry)) {
+      throw new RequestError(
+        `value: unknown field ${
+          JSON.stringify(extra)
+        }; pass { value, encoding }, and options as the next argument`,
+        "unknownOption",
+      );
+    }
     return { value: checkedBytes("value", value.value, MAX_VALUE_BYTES), encoding: value.encoding };
   }
   return { value: checkedBytes("value", value, MAX_VALUE_BYTES), encoding: "bytes" };

@@ -4,12 +4,11 @@
  * @module
  */
 export { AtomicOperation, type CommitResult, type ExpiryOptions } from "./atomic_operation.ts";
-export { type RangePage, type ReadResult, StoreCalls, type Told, type WriteResult } from "./calls.ts";
 export { connect } from "./connect.ts";
 export { Entry } from "./entry.ts";
 export type { EncodedValue, Key, Selector, Value } from "./keys.ts";
 export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
-export { Client, type RangesResult, type WatchSelector } from "./store.ts";
+export { Client, type DatabaseInfo, type RangesResult, type WatchSelector } from "./store.ts";
 export { Watcher, type WatchEvent, type WatchOptions, type WatchStatus } from "./watch.ts";

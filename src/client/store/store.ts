@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE, type SpaceReport, versionstampOf } from "../../../packraft/mod.ts";
-import type { RpcClient } from "../client.ts";
+import { DEFAULT_DATABASE, versionstampOf } from "../../../packraft/mod.ts";
+import { Cluster } from "../cluster.ts";
+import type { StateMachineClient } from "../state_machine.ts";
 import { ClientError, OutcomeUnknownError, ProtocolError, RequestError } from "../errors.ts";
-import { CALL_OPTIONS, type CallOptions, kindOf, pickCallOptions } from "../options.ts";
+import { CALL_OPTIONS, type CallOptions, kindOf, pickCallOptions, type ReadOptions } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
 import { AtomicOperation, type ExpiryOptions, LIFETIME_OPTIONS } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
@@ -29,6 +30,7 @@ import { type Lock, LOCK_SPACE, type LockHolder, type LockOptions, Locks } from 
 import { refusedBy } from "./rejections.ts";
 import { afterVersionOf, NewsWalk, Watcher, type WatchOptions } from "./watch.ts";
 
+const GET_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
 const PUT_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...LIFETIME_OPTIONS, ...CALL_OPTIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
@@ -55,6 +57,16 @@ export interface RangesResult {
   readonly ranges: readonly (readonly Entry[])[];
 }
 
+/** The name and size of a database. */
+export interface DatabaseInfo {
+  /** The argument for `client.database()`. */
+  readonly name: string;
+  /** The number of keys. */
+  readonly keyCount: number;
+  /** The total size of keys and values. */
+  readonly sizeBytes: number;
+}
+
 /** What to watch: single keys, a range, or both. An empty object watches all keys. */
 export interface WatchSelector extends Selector {
   /** Single keys. */
@@ -74,22 +86,26 @@ export interface WatchSelector extends Selector {
  * ```
  */
 export class Client implements AsyncDisposable {
-  /** The space of the keys: "" for plain keys, else the name of a database of tuple keys. */
+  /** The database that this handle operates on; "" for plain keys. */
   readonly databaseName: string;
+  /** Cluster administration: membership, leadership and status. */
+  readonly cluster: Cluster;
+  /** Calls to a cluster that runs a custom state machine instead of the key-value store. */
+  readonly stateMachine: StateMachineClient;
   readonly #calls: StoreCalls;
 
   /** Use `connect()`. */
-  constructor(calls: StoreCalls, space = "") {
+  constructor(calls: StoreCalls, databaseName = "") {
+    const rpc = calls.client;
     this.#calls = calls;
-    this.databaseName = space;
-  }
-
-  /**
-   * The client that this store uses. It has what does not concern keys: members, status, commands of other state
-   * machines.
-   */
-  get cluster(): RpcClient {
-    return this.#calls.client;
+    this.databaseName = databaseName;
+    this.cluster = new Cluster(rpc);
+    this.stateMachine = {
+      submit: (command, options) => rpc.submit(command, options),
+      query: (query, options) => rpc.query(query, options),
+      queryStream: (query, options) => rpc.queryStream(query, options),
+      subscribe: (query, options) => rpc.subscribe(query, options),
+    };
   }
 
   /**
@@ -101,10 +117,11 @@ export class Client implements AsyncDisposable {
   }
 
   /** The databases that exist. */
-  async databases(options?: CallOptions): Promise<SpaceReport[]> {
+  async databases(options?: CallOptions): Promise<DatabaseInfo[]> {
     validateOptions("databases()", options, CALL_OPTIONS);
     const spaces = await this.#calls.spaces(options);
-    return spaces.filter(({ space }) => space !== "" && space !== LOCK_SPACE);
+    return spaces.filter(({ space }) => space !== "" && space !== LOCK_SPACE)
+      .map(({ space, pairCount, sizeBytes }) => ({ name: space, keyCount: pairCount, sizeBytes }));
   }
 
   /** Removes a database and all its entries. That of the locks is refused. */
@@ -122,11 +139,10 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * The entry of this key, or undefined if the key does not exist. The read sees every write that was answered before
-   * it began.
+   * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set.
    */
-  async get(key: Key, options?: CallOptions): Promise<Entry | undefined> {
-    validateOptions("get()", options, CALL_OPTIONS);
+  async get(key: Key, options?: ReadOptions): Promise<Entry | undefined> {
+    validateOptions("get()", options, GET_OPTIONS);
     const bytes = keyBytes(this.databaseName, key);
     const range = { from: bytes, before: nextKey(bytes), limit: 1, reverse: false, select: "pairs" } as const;
     const { ranges } = await this.#calls.read({ space: this.databaseName, ranges: [range] }, options);
@@ -145,7 +161,12 @@ export class Client implements AsyncDisposable {
       options?.lease === undefined;
     const { value: bytes, encoding } = encodedValue(this.databaseName, value);
     if (isPlain && this.databaseName === "" && encoding === "bytes") {
-      const { index } = await this.cluster.put(keyBytes("", key), bytes, options && pickCallOptions(options));
+      // Fast path: plain puts are batched and skip the encoding of an atomic operation.
+      const { index } = await this.#calls.client.put(
+        keyBytes("", key),
+        bytes,
+        options && pickCallOptions(options),
+      );
       return { version: versionstampOf(index) };
     }
     const { ttlMs, expiresAt, lease } = options ?? {};

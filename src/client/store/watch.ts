@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Encoding, type News, versionOf, versionstampOf, type Watch } from "../../../packraft/mod.ts";
+import { type News, versionOf, versionstampOf, type Watch } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   ClientError,
@@ -15,20 +15,16 @@ import {
 } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { StoreCalls } from "./calls.ts";
+import { Entry } from "./entry.ts";
 import { backOff, Reconnector } from "./reconnector.ts";
 
-/** A change of a key. */
-export interface WatchEvent {
-  /** "expired" means that the time of the pair was up, or that its lease ended. */
+/**
+ * The entry that a write produced, and the kind of change. The value is empty unless `kind` is "set". All events of one
+ * transaction have the same version. Events carry no expiry: `ttlMs` and `expiresAt` are undefined.
+ */
+export interface WatchEvent extends Entry {
+  /** "expired" also covers keys whose lease expired or was revoked. */
   readonly kind: "set" | "deleted" | "expired";
-  /** The bytes of the key. */
-  readonly key: Uint8Array;
-  /** The new value; empty if the key is gone. */
-  readonly value: Uint8Array;
-  /** What the bytes of the value mean. */
-  readonly encoding: Encoding;
-  /** The version of the write. All changes of one atomic operation have the same. */
-  readonly version: string;
 }
 
 /** The connection state of a watch. */
@@ -68,7 +64,11 @@ export type NewsSource = Pick<StoreCalls, "platform" | "serverCount" | "version"
 /** One per client, shared by its watches and lock waiters in all databases. */
 const reconnectors = new WeakMap<NewsSource["client"], Reconnector>();
 
-/** News without repetition, whichever nodes it comes from. */
+/**
+ * Delivers each watch response once, across reconnections.
+ *
+ * @internal
+ */
 export class NewsWalk {
   readonly #calls: NewsSource;
   readonly #watch: Omit<Watch, "afterVersion">;
@@ -360,9 +360,12 @@ export class Watcher implements AsyncIterable<WatchEvent>, Disposable {
     try {
       const { done, value: part } = await (this.#subscription ??= this.#subscribe()).parts.next();
       if (done) return;
-      const version = versionstampOf(part.version);
+      const { version } = part;
       this.#buffered = part.changes.map(({ kind, key, value, encoding }) => {
-        return { kind, key, value, encoding, version };
+        return Object.assign(
+          new Entry({ key, value, encoding, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }),
+          { kind },
+        );
       }).reverse();
     } catch (error) {
       this.#failure = { error };

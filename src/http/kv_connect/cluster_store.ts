@@ -17,7 +17,7 @@ import {
   type ServerAddress,
   UnauthenticatedError,
 } from "../../client/mod.ts";
-import { StoreCalls } from "../../client/store/mod.ts";
+import { StoreCalls } from "../../client/store/calls.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
 import { Refusal } from "../mod.ts";
 import { Gathering } from "./batcher.ts";

@@ -38,8 +38,8 @@ const OPTIONS = {
     wanted: "a StateMachine, made with new",
   },
   join: {
-    isRight: (client) => client === undefined || "members" in Object(client),
-    wanted: "an RpcClient",
+    isRight: (join) => join === undefined || "servers" in Object(join) || "members" in Object(join),
+    wanted: "{ servers: [{ host, port }] }",
   },
   log: {
     isRight: (log) => log === undefined || typeof log === "function",

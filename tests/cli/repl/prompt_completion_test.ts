@@ -9,14 +9,12 @@ function known(sent: string[] = [], keys = KEYS): Known {
   return {
     members: () => Promise.resolve([{ id: 1 }, { id: 2 }, { id: 12 }]),
     client: {
-      async *pages() {
+      async *stream() {
         for (const key of keys) {
           sent.push(key);
           yield await Promise.resolve({
             pairs: [{ key: encoder.encode(key), value: new Uint8Array() }],
-            appliedIndex: 1,
-            ageMs: 0,
-          });
+          } as never);
         }
       },
     },

@@ -15,6 +15,7 @@ import {
   type ServerAddress,
 } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
+import { streamAll } from "../raw_reads.ts";
 
 const ROUND_TRIP_MS = 2;
 const NOT_FOUND: ClientResponse = {
@@ -135,7 +136,7 @@ for (const scout of ["a one-shot get", "a read of all pages"]) {
     network.respond = () => asked++ === 0 ? errorResponse("noLeader") : undefined;
     const oneShot = scout === "a one-shot get";
     const client = new RpcClient({ servers: servers(1), platform: network, oneShot });
-    network.endingOf(oneShot ? client.get("a") : client.pages().next());
+    network.endingOf(oneShot ? client.get("a") : streamAll(client).next());
     await network.pass(100);
     client.close();
     const ending = network.endingOf(client.get("b"));
@@ -204,7 +205,7 @@ async function askInLine(timeoutMs: number): Promise<{ endings: Ending[]; askedC
   network.respond = () => ANSWER;
   network.answerMs = () => ++askedCount * 400 - network.nowMs;
   using client = new RpcClient({ servers: servers(1), platform: network, timeoutMs });
-  const endings = Array.from({ length: 10 }, () => network.endingOf(client.queryOnce(Uint8Array.of(1))));
+  const endings = Array.from({ length: 10 }, () => network.endingOf(client.query(Uint8Array.of(1))));
   await network.pass(4_100);
   return { endings, askedCount };
 }
@@ -244,10 +245,10 @@ Deno.test("answers to later questions do not keep a lost one waiting", async () 
   let askedCount = 0;
   network.respond = () => ++askedCount === 1 ? undefined : ANSWER;
   using client = new RpcClient({ servers: servers(1), platform: network });
-  const lost = network.endingOf(client.queryOnce(Uint8Array.of(1)));
+  const lost = network.endingOf(client.query(Uint8Array.of(1)));
   for (let round = 0; round < 13; round++) {
     await network.pass(100);
-    network.endingOf(client.queryOnce(Uint8Array.of(2)));
+    network.endingOf(client.query(Uint8Array.of(2)));
   }
   assertEquals(lost.how, "answered", "by its second attempt");
 });

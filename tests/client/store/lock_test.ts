@@ -5,7 +5,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ByteWriter, NEWS } from "../../../packraft/mod.ts";
 import {
-  type Client,
+  Client,
   ClientClosedError,
   connect,
   LeaseLostError,
@@ -13,7 +13,10 @@ import {
   LockBusyError,
   RejectedError,
   RequestError,
+  RpcClient,
+  StoreCalls,
 } from "../../../src/client/mod.ts";
+import { addressesIn } from "../../../src/client/store/connect.ts";
 import { errorResponse } from "../fake_server.ts";
 import { SocketTime } from "../fake_time.ts";
 import { StoreCluster } from "../store_cluster.ts";
@@ -134,11 +137,13 @@ lockTest(
 );
 
 lockTest("when a holder dies the next one has the lock, and a greater token", async (cluster, client) => {
-  await using one = await connect(cluster.addresses, { platform: new SocketTime() });
+  const platform = new SocketTime();
+  const rpc = new RpcClient({ servers: addressesIn(cluster.addresses), platform });
+  await using one = new Client(new StoreCalls(rpc, platform));
   const other = await client();
   const lock = await one.lock("door", { ttlMs: 10_000 });
   const waiting = other.lock("door", { ttlMs: 60_000 });
-  one.cluster.close(); // drops the connections without releasing the lock
+  rpc.close(); // drops the connections without releasing the lock
   while (await other.database("drafty.locks").count() < 2) {
     await new Promise((resolve) => setTimeout(resolve, 5));
   }

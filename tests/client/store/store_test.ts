@@ -246,7 +246,7 @@ storeTest("a database has tuples for keys, and plain keys are none of its", asyn
   assertEquals(await client.count(), 1);
   assertThrows(() => users.atomic().set("ada", "x"), RequestError, 'give ["ada"]');
   assertThrows(() => client.atomic().set(["ada"], "x"), RequestError, "client.database() has tuples");
-  assertEquals((await client.databases()).map(({ space, pairCount }) => [space, pairCount]), [["users", 2]]);
+  assertEquals((await client.databases()).map(({ name, keyCount }) => [name, keyCount]), [["users", 2]]);
   await client.dropDatabase("users");
   assertEquals([await users.count(), (await client.databases()).length, await client.count()], [0, 0, 1]);
 });

@@ -3,8 +3,9 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
-import { RpcClient, TimeoutError } from "../../../src/client/mod.ts";
+import { readAge, RpcClient, TimeoutError } from "../../../src/client/mod.ts";
 import { FakeServer, type Handler } from "../fake_server.ts";
+import { streamAll } from "../raw_reads.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 const encoder = new TextEncoder();
@@ -35,11 +36,11 @@ function pagesTest(
 }
 
 pagesTest(
-  "pages() gives all pages in their order, with their age",
+  "stream() gives all pages in their order, with their age",
   () => [page("a", true), page("b", true), page("c", false)],
   async (client) => {
-    const pages = await Array.fromAsync(client.pages({ stale: true }));
-    assertEquals(pages.map(({ pairs, ...age }) => [new TextDecoder().decode(pairs[0]?.key), age]), [
+    const pages = await Array.fromAsync(streamAll(client));
+    assertEquals(pages.map(({ pairs, ...age }) => [new TextDecoder().decode(pairs[0]?.key), readAge(age)]), [
       ["a", { appliedIndex: 7, ageMs: 3 }],
       ["b", { appliedIndex: 7, ageMs: 3 }],
       ["c", { appliedIndex: 7, ageMs: 3 }],
@@ -53,10 +54,10 @@ const FIRST_PAGE: Handler = () => ({
 });
 
 pagesTest(
-  "pages() gives the first page before the last has come, and fails if that never does",
+  "stream() gives the first page before the last has come, and fails if that never does",
   FIRST_PAGE,
   async (client, server) => {
-    const pages = client.pages();
+    const pages = streamAll(client);
     assertEquals((await pages.next()).value?.pairs.length, 1);
     const next = pages.next();
     await server.stop();
@@ -67,16 +68,16 @@ pagesTest(
   },
 );
 
-pagesTest("pages() lets go of the connection when nobody wants the rest", FIRST_PAGE, async (client) => {
-  for await (const { pairs } of client.pages()) {
+pagesTest("stream() lets go of the connection when nobody wants the rest", FIRST_PAGE, async (client) => {
+  for await (const { pairs } of streamAll(client)) {
     assertEquals(pairs.length, 1);
     break;
   } // a connection that stays open fails the test
 });
 
-pagesTest("pages() ends when its signal says so", FIRST_PAGE, async (client) => {
+pagesTest("stream() ends when its signal says so", FIRST_PAGE, async (client) => {
   const controller = new AbortController();
-  const pages = client.pages({ signal: controller.signal });
+  const pages = streamAll(client, { signal: controller.signal });
   await pages.next();
   const next = pages.next();
   controller.abort(new Error("enough"));

@@ -4,6 +4,7 @@ import { RequestError, RpcClient } from "../../../src/client/mod.ts";
 import { runWith } from "../../cli/capture.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
+import { readAll } from "../../client/raw_reads.ts";
 
 testOnLoopback("a write that is too long is refused by name, and those around it are done", async () => {
   await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
@@ -36,7 +37,7 @@ testOnLoopback(
     const { exitCode, out, err } = await importing(300, 3_000);
     assertEquals([exitCode, out], [0, "imported 300 pairs\n"], err);
     using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
-    assertEquals((await client.data()).length, 300);
+    assertEquals((await readAll(client)).length, 300);
     assertMatch((await importing(2, 100_000)).err, /the request has 100\d{3} B, and limits\.frame_bytes/);
   },
 );

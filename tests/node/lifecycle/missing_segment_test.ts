@@ -5,6 +5,7 @@ import { hintOf } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
+import { readAll } from "../../client/raw_reads.ts";
 
 const PAIRS = 5;
 
@@ -49,7 +50,7 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
 
         for (const name of lost) Deno.renameSync(`${folder}/${name}`, `${dataDirectory}/${name}`);
         await start();
-        assertEquals((await client.data()).length, PAIRS);
+        assertEquals((await readAll(client)).length, PAIRS);
       } finally {
         await node?.stop();
         Deno.removeSync(folder, { recursive: true });

@@ -61,15 +61,15 @@ testOnProcesses("a node keeps its relative directory when the program goes to an
   Deno.mkdirSync(`${home}/elsewhere`);
   // In a process of its own: the tests of other files share the directory of this one.
   const program = `
-    import { RpcClient, startNode } from "${import.meta.resolve("../../../mod.ts")}";
+    import { connect, startNode } from "${import.meta.resolve("../../../mod.ts")}";
     const node = await startNode({ config: ${
     JSON.stringify(options.config)
   }, node: 1, dataDirectory: "1", log() {} });
     Deno.chdir("elsewhere");
-    const client = new RpcClient({ servers: [{ host: "${HOST}", port: node.address.clientPort }], timeoutMs: 20000 });
+    const client = await connect({ servers: [{ host: "${HOST}", port: node.address.clientPort }], timeoutMs: 20000 });
     await client.put("colour", "green");
-    await client.snapshot();
-    client.close();
+    await client.cluster.snapshot();
+    await client.close();
     await node.stop();`;
   const args = ["eval", "--config", fileURLToPath(import.meta.resolve("../../../deno.json")), program];
   const { success, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: home }).output();

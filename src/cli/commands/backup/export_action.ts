@@ -84,7 +84,7 @@ async function refuseSlip(context: ActionContext, name: string): Promise<void> {
 
 async function filledDatabases(context: ActionContext): Promise<string[]> {
   const databases = await storeOf(context).databases();
-  return databases.filter(({ pairCount }) => pairCount > 0).map(({ space }) => space);
+  return databases.filter(({ keyCount }) => keyCount > 0).map(({ name }) => name);
 }
 
 async function exportSpace(

@@ -27,32 +27,32 @@ export async function runDb(given: Arguments, io: CliIo): Promise<number> {
   const databases = await store.databases();
   if (isList) {
     if (isJson) {
-      io.out(jsonLine(databases.map(({ space, pairCount, sizeBytes }) => ({
-        name: space,
-        keys: pairCount,
+      io.out(jsonLine(databases.map(({ name, keyCount, sizeBytes }) => ({
+        name,
+        keys: keyCount,
         data_bytes: sizeBytes,
       }))));
     } else {
       const rows = databases.map((
-        { space, pairCount, sizeBytes },
-      ) => [printable(space), pairCount, sizeOf(sizeBytes)]);
+        { name, keyCount, sizeBytes },
+      ) => [printable(name), keyCount, sizeOf(sizeBytes)]);
       io.out(rows.length === 0 ? "no databases\n" : table(["name", "keys", "data"], rows, io));
     }
     return EXIT_CODES.done;
   }
-  const database = databases.find(({ space }) => space === name);
+  const database = databases.find((database) => database.name === name);
   if (database === undefined) {
-    const known = databases.map(({ space }) => space).join(", ") || "none";
+    const known = databases.map(({ name }) => name).join(", ") || "none";
     throw new CommandError("noSuchName", `there is no database ${name}; there are: ${known}`);
   }
   if (io.terminal !== undefined && !given.flags.has("yes")) {
-    const keys = database.pairCount === 1 ? "1 key" : `${database.pairCount} keys`;
+    const keys = database.keyCount === 1 ? "1 key" : `${database.keyCount} keys`;
     const answer = io.ask(
-      `Database ${printable(database.space)} has ${keys}. To remove it with all of them, type its name: `,
+      `Database ${printable(database.name)} has ${keys}. To remove it with all of them, type its name: `,
     );
     if (answer !== name) throw new CommandError("declined", `database ${name} is not removed`);
   }
-  await store.dropDatabase(database.space);
-  io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${printable(database.space)}\n`);
+  await store.dropDatabase(database.name);
+  io.out(isJson ? jsonLine({ ok: true, name }) : `dropped ${printable(database.name)}\n`);
   return EXIT_CODES.done;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { MAX_VALUE_BYTES, type Pair } from "../../../../packraft/mod.ts";
+import { checkedKey, readAge, type RpcClient } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -76,7 +77,7 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
   const path = out === "-" ? undefined : out;
   const isRaw = given.flags.has("raw") || out === "-";
   const { value, ...age } = given.flags.has("stale")
-    ? await client.getStale(key)
+    ? await getStale(client, key)
     : { value: await client.get(key) };
   if (value !== undefined && mayBeData(value) && !given.flags.has("stale")) {
     const entry = await storeOf(context).get(key);
@@ -99,6 +100,14 @@ export async function get(context: ActionContext, words: readonly string[]): Pro
     tellAge(io, age);
   }
   return value === undefined ? noSuchKey(context, key) : EXIT_CODES.done;
+}
+
+async function getStale(client: RpcClient, key: Uint8Array) {
+  const [response] = await client.call(
+    { type: "GetRequest", key: checkedKey(key), mode: "stale" },
+    "GetResponse",
+  );
+  return { value: response.found ? response.value : undefined, ...readAge(response) };
 }
 
 /**
@@ -135,16 +144,17 @@ export async function data(context: ActionContext): Promise<number> {
   const { client, io, isJson, given } = context;
   if (given.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
   const stale = given.flags.has("stale");
+  const mode = stale ? "stale" : client.readFrom;
   const array = new JsonArray();
   const textOf = ({ key, value }: Pair) =>
     isJson ? array.item({ key: jsonOf(key), value: jsonOf(value) }) : `${lineOf(key)} = ${lineOf(value)}\n`;
   let isFirst = true;
   let isEmpty = true;
   let piece = "";
-  for await (const { pairs, ...age } of client.pages({ stale })) {
-    if (isFirst && stale && !isJson) tellAge(io, age);
+  for await (const page of client.stream({ type: "DataRequest", mode }, "DataResponse")) {
+    if (isFirst && stale && !isJson) tellAge(io, readAge(page));
     isFirst = false;
-    for (const pair of pairs) {
+    for (const pair of page.pairs) {
       isEmpty = false;
       piece += textOf(pair);
       if (piece.length < PIECE_LENGTH) continue;

@@ -80,12 +80,12 @@ export async function tellOtherKeys(context: ActionContext): Promise<void> {
   if (context.isJson) return;
   const store = storeOf(context);
   if (await store.count({}).catch(ignoreForbidden) !== 0) return;
-  const filled = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ pairCount }) =>
-    pairCount > 0
+  const filled = (await store.databases().catch(ignoreForbidden) ?? []).filter(({ keyCount }) =>
+    keyCount > 0
   );
   if (filled.length === 0) return;
-  const names = filled.map(({ space, pairCount }) => `${space} has ${pairCount}`).join(", ");
-  const advice = `drafty client list --db ${shellWord(filled[0]?.space ?? "")}`;
+  const names = filled.map(({ name, keyCount }) => `${name} has ${keyCount}`).join(", ");
+  const advice = `drafty client list --db ${shellWord(filled[0]?.name ?? "")}`;
   context.io.err(`${printable(`there are no plain keys; of the databases ${names}: ${advice}`)}\n`);
 }
 

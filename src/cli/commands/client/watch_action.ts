@@ -4,7 +4,7 @@
  * @module
  */
 import { versionstampOf } from "../../../../packraft/mod.ts";
-import { Entry, type WatchEvent, type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
+import { type WatchEvent, type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -54,9 +54,7 @@ function watchedBy(
 
 function changeLine(space: string, change: WatchEvent): string {
   const { kind, key, version } = change;
-  return `${version} ${kind} ${keyText(space, key)}${
-    kind === "set" ? ` = ${valueLine(entryOf(change))}` : ""
-  }`;
+  return `${version} ${kind} ${keyText(space, key)}${kind === "set" ? ` = ${valueLine(change)}` : ""}`;
 }
 
 function changeJson(space: string, change: WatchEvent): Record<string, unknown> {
@@ -65,10 +63,6 @@ function changeJson(space: string, change: WatchEvent): Record<string, unknown> 
     version,
     kind,
     key: jsonOfKey(space, key),
-    ...(kind === "set" ? { value: valueJson(entryOf(change)) } : {}),
+    ...(kind === "set" ? { value: valueJson(change) } : {}),
   };
-}
-
-function entryOf({ key, value, encoding }: WatchEvent): Entry {
-  return new Entry({ key, value, encoding, version: 0, expiresAtMs: 0, ttlMs: 0, lease: 0 });
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ClusterMembers, type MemberAddress, nameOf } from "../../../client/mod.ts";
+import { type MemberAddress, type MembersResponse, nameOf } from "../../../client/mod.ts";
 import { firstAnswerOptions } from "../client/client_targets.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
@@ -82,7 +82,7 @@ function memberOf([id = "", address = ""]: readonly string[]): [number, MemberAd
   return [memberId(id), memberAddress("HOST:PEER:CLIENT", address)];
 }
 
-function tellMembers({ io, isJson }: ActionContext, { members }: ClusterMembers): number {
+function tellMembers({ io, isJson }: ActionContext, { members }: MembersResponse): number {
   io.out(
     isJson
       ? jsonLine(members.map(({ id, host, peerPort, clientPort, role }) => (

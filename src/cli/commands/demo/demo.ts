@@ -195,7 +195,9 @@ class Demo {
   async #checkAll(client: RpcClient): Promise<void> {
     const decoder = new TextDecoder();
     const found = new Map(
-      (await client.data()).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
+      (await client.call({ type: "DataRequest", mode: "leader" }, "DataResponse")).flatMap(({ pairs }) =>
+        pairs
+      ).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
     );
     for (const [key, value] of this.#acknowledged) {
       if (found.get(key) !== value) {

@@ -3,6 +3,7 @@ import { RpcClient } from "../../../../src/client/mod.ts";
 import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import { runWith } from "../../capture.ts";
+import { readAll } from "../../../client/raw_reads.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/import_action.golden" with { type: "text" };
 
@@ -23,7 +24,7 @@ testOnLoopback("a line that names a database never sets a plain key", async () =
     golden(`key-mismatch db="${db}"`, err);
   }
   using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
-  assertEquals((await client.data()).length, 1);
+  assertEquals((await readAll(client)).length, 1);
   assertEquals(await client.get("colour"), new TextEncoder().encode("green"));
 });
 

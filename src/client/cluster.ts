@@ -1,0 +1,158 @@
+/**
+ * Cluster administration. Results are copied from the wire messages, so the protocol can change without changing the
+ * public API.
+ *
+ * @module
+ */
+import type { MembersResponse } from "../../packraft/mod.ts";
+import type { RpcClient } from "./client.ts";
+import { CALL_OPTIONS, type CallOptions } from "./options.ts";
+import { type OptionSchema, validateOptions } from "./validation.ts";
+
+/** Where a node listens. */
+export interface ClusterAddress {
+  /** A host name or an IP address. */
+  readonly host: string;
+  /** The port for Raft traffic. */
+  readonly peerPort: number;
+  /** The port for native clients. */
+  readonly clientPort: number;
+  /** Additional listeners, such as the HTTP port. */
+  readonly endpoints?: readonly { readonly name: string; readonly port: number }[];
+}
+
+/** A member of the cluster. */
+export interface ClusterMember extends ClusterAddress {
+  /** The node id. */
+  readonly id: number;
+  /** A learner replicates the log but does not count towards the quorum. */
+  readonly role: "voter" | "learner";
+}
+
+/** The committed membership. */
+export interface MemberList {
+  /** The leader's node id. */
+  readonly leader: number;
+  /** Sorted by id. */
+  readonly members: readonly ClusterMember[];
+}
+
+/** One node's view of the cluster. */
+export interface ClusterStatus {
+  /** The configured name of the cluster. */
+  readonly clusterId: string;
+  /** The random id generated at bootstrap; empty until then. */
+  readonly clusterUid: string;
+  /** The id of the node that responded. */
+  readonly node: number;
+  /** The drafty version that it runs. */
+  readonly version: string;
+  /** The leader's node id, if the node knows one. */
+  readonly leader: number | undefined;
+  /** The current Raft term. */
+  readonly term: number;
+  /** The highest log index known to be committed. */
+  readonly commitIndex: number;
+  /** The highest log index applied to the state machine. */
+  readonly appliedIndex: number;
+  /** The number of stored keys. */
+  readonly keyCount: number;
+  /** The total size of keys and values. */
+  readonly dataBytes: number;
+}
+
+const ADDRESS_FIELDS: OptionSchema<ClusterAddress> = {
+  host: "any",
+  peerPort: "any",
+  clientPort: "any",
+  endpoints: "any",
+};
+
+/**
+ * Membership, leadership and status: `client.cluster`. A change rejects with `FailedPreconditionError` if the cluster
+ * cannot make it at present, for example because it would lose its quorum.
+ */
+export class Cluster {
+  readonly #rpc: RpcClient;
+
+  /** Use `client.cluster`. */
+  constructor(rpc: RpcClient) {
+    this.#rpc = rpc;
+  }
+
+  /** Returns the status of the first node that responds. Works without a quorum. */
+  async status(options?: CallOptions): Promise<ClusterStatus> {
+    const {
+      clusterId,
+      clusterUid,
+      node,
+      version,
+      leader,
+      term,
+      commitIndex,
+      lastApplied,
+      keyCount,
+      dataBytes,
+    } = await this.#rpc.status(options);
+    return {
+      clusterId,
+      clusterUid,
+      node,
+      version,
+      leader: leader || undefined,
+      term,
+      commitIndex,
+      appliedIndex: lastApplied,
+      keyCount,
+      dataBytes,
+    };
+  }
+
+  /** Lists the members. Linearizable. */
+  async members(options?: CallOptions): Promise<MemberList> {
+    return toMemberList(await this.#rpc.members(options));
+  }
+
+  /** Adds a node as a learner. It is promoted to voter automatically once it has caught up. */
+  async addMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
+    validateOptions("addMember() address", address ?? null, ADDRESS_FIELDS);
+    validateOptions("addMember()", options, CALL_OPTIONS);
+    return toMemberList(await this.#rpc.register(id, address, options));
+  }
+
+  /** Changes the address of a member. */
+  async updateMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
+    validateOptions("updateMember() address", address ?? null, ADDRESS_FIELDS);
+    validateOptions("updateMember()", options, CALL_OPTIONS);
+    return toMemberList(await this.#rpc.move(id, address, options));
+  }
+
+  /** Removes a member. The removed node shuts down. */
+  async removeMember(id: number, options?: CallOptions): Promise<MemberList> {
+    validateOptions("removeMember()", options, CALL_OPTIONS);
+    return toMemberList(await this.#rpc.deregister(id, options));
+  }
+
+  /** Transfers leadership to node `to`, by default to a voter that the leader chooses. */
+  async transferLeadership(to?: number, options?: CallOptions): Promise<{ readonly leader: number }> {
+    validateOptions("transferLeadership()", options, CALL_OPTIONS);
+    return await this.#rpc.transfer(to, options);
+  }
+
+  /** Makes the first node that responds take a Raft snapshot and compact its log. Resolves when that is durable. */
+  async snapshot(
+    options?: CallOptions,
+  ): Promise<{ readonly node: number; readonly index: number; readonly sizeBytes: number }> {
+    const { node, index, totalBytes } = await this.#rpc.snapshot(options);
+    return { node, index, sizeBytes: totalBytes };
+  }
+}
+
+function toMemberList({ leader, members }: MembersResponse): MemberList {
+  return {
+    leader,
+    members: members.map(({ id, role, host, peerPort, clientPort, endpoints = [] }) => {
+      return { id, role, host, peerPort, clientPort, endpoints };
+    }),
+  };
+}

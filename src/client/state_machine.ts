@@ -1,0 +1,31 @@
+/**
+ * The client side of a custom state machine.
+ *
+ * @module
+ */
+import type { QueryOptions, StateMachineCallOptions } from "./options.ts";
+import type { EventBatch, QueryResult } from "./read_results.ts";
+
+/** Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. */
+export interface StateMachineClient {
+  /** Applies a command exactly once. Resolves to the state machine's result and the command's log index. */
+  submit(
+    command: Uint8Array | string,
+    options?: StateMachineCallOptions,
+  ): Promise<{ readonly result: Uint8Array; readonly index: number }>;
+
+  /** Runs a query. Linearizable unless `stale` is set. */
+  query(query: Uint8Array | string, options?: QueryOptions): Promise<QueryResult>;
+
+  /**
+   * Like `query()`, but yields pages as they arrive, on a dedicated connection. Leaving the loop cancels the query.
+   * Throws if the node fails before the last page.
+   */
+  queryStream(query: Uint8Array | string, options?: QueryOptions): AsyncGenerator<QueryResult, void>;
+
+  /**
+   * Streams the events that match a query from one node. Throws if that node fails or is partitioned, and throws
+   * `SlowConsumerError` if more than 256 batches are unconsumed.
+   */
+  subscribe(query: Uint8Array | string, options?: StateMachineCallOptions): AsyncGenerator<EventBatch, void>;
+}

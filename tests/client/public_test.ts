@@ -1,0 +1,39 @@
+/**
+ * The public surface of the client.
+ */
+import { assertEquals, assertInstanceOf } from "@std/assert";
+import * as api from "../../src/client/public.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/public.golden" with { type: "text" };
+import { VirtualHost, VirtualStore } from "./virtual_store.ts";
+
+const golden = goldenFile(import.meta, expected);
+
+Deno.test("the exports of the client change only deliberately", () => {
+  golden("exports", Object.keys(api).join("\n"));
+});
+
+Deno.test("a watch event is an entry, and an entry can be written back", async () => {
+  const store = new VirtualStore();
+  await using client = new VirtualHost(store).client;
+  const scenario = async () => {
+    await client.put("other", "");
+    using watcher = client.watch();
+    await client.put("k", "v");
+    const { value: event } = await watcher[Symbol.asyncIterator]().next();
+    assertInstanceOf(event, api.Entry);
+    assertEquals<unknown>({ ...event }, { ...await client.get("k"), kind: "set" });
+    await client.put("copy", event);
+    assertEquals((await client.get("copy"))?.text, "v");
+  };
+  await Promise.all([scenario(), store.run(1_000, () => {})]);
+});
+
+Deno.test("get() is linearizable unless stale is set", async () => {
+  const store = new VirtualStore();
+  await using client = new VirtualHost(store).client;
+  const modes: string[] = [];
+  store.onRequest = (request) => request.type === "QueryRequest" && modes.push(request.mode);
+  await Promise.all([client.get("k").then(() => client.get("k", { stale: true })), store.run(100, () => {})]);
+  assertEquals(modes, ["leader", "stale"]);
+});
