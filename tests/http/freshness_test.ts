@@ -18,7 +18,7 @@ import {
   WatchOutputSchema,
   WatchSchema,
 } from "../../src/http/kv_connect/datapath_pb.ts";
-import { FRAME_LENGTH_BYTES } from "../../src/http/kv_connect/hot_messages.ts";
+import { FRAME_LENGTH_BYTES } from "../../src/http/kv_connect/messages.ts";
 import fc from "../../tools/fast_check.ts";
 import { Door } from "./test_server.ts";
 import { ModelFollower } from "./freshness_model.ts";

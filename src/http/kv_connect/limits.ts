@@ -6,8 +6,22 @@
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
 import { MutationType } from "./datapath_pb.ts";
-import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
+import type { Check, Mutation, ReadRange, WatchKey } from "./datapath_pb.ts";
 import { badRequest } from "./rejections.ts";
+
+export interface ReadMessage {
+  readonly ranges: readonly ReadRange[];
+}
+
+export interface WriteMessage {
+  readonly checks: readonly Check[];
+  readonly mutations: readonly Mutation[];
+  readonly enqueues: readonly unknown[];
+}
+
+export interface WatchMessage {
+  readonly keys: readonly WatchKey[];
+}
 
 /** A range may end with the key right after the longest one. */
 const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;

@@ -1,19 +1,45 @@
 /**
- * Decodes the requests that `hot_messages.ts` leaves alone. Bytes that are no message are the client's mistake.
+ * Encodes and decodes KV Connect's protobuf messages.
  *
- * A request is some lists of messages. The library would decode them whole, and a body has room for a million empty
- * messages: hundreds of megabytes, and a second in which the node hears nobody. So it gets them one by one, and of each
- * list only one more than is allowed. That is enough for `limits.ts` to refuse the request.
+ * A request body can hold a million empty list elements. Decoding it in one call would take hundreds of megabytes and
+ * block the event loop for a second. So lists are decoded element by element, stopping one past the limit, which is
+ * enough for `limits.ts` to reject the request.
  *
  * @module
  */
-import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
+import {
+  create,
+  type DescMessage,
+  fromBinary,
+  type MessageInitShape,
+  type MessageShape,
+  toBinary,
+} from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
-import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES } from "../../../packraft/mod.ts";
-import { CheckSchema, MutationSchema, ReadRangeSchema, WatchKeySchema } from "./datapath_pb.ts";
-import type { ReadMessage, WatchMessage, WriteMessage } from "./hot_messages.ts";
-import { MAX_WATCHED_KEYS } from "./limits.ts";
+import {
+  MAX_CHECKS,
+  MAX_MUTATIONS,
+  MAX_RANGES,
+  type StoredPair,
+  versionstampOf,
+} from "../../../packraft/mod.ts";
+import {
+  AtomicWriteOutputSchema,
+  AtomicWriteStatus,
+  CheckSchema,
+  MutationSchema,
+  ReadRangeSchema,
+  SnapshotReadOutputSchema,
+  SnapshotReadStatus,
+  WatchKeySchema,
+  WatchOutputSchema,
+} from "./datapath_pb.ts";
+import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
 import { badRequest } from "./rejections.ts";
+import { WIRE_ENCODINGS } from "./values.ts";
+
+/** Size of a watch frame's little-endian length prefix. */
+export const FRAME_LENGTH_BYTES = 4;
 
 /** Fields of later versions are skipped. */
 const READ_OPTIONS = { readUnknownFields: false };
@@ -38,6 +64,51 @@ export function decodedWatch(body: Uint8Array): WatchMessage {
     const [keys] = listsIn(body, [MAX_WATCHED_KEYS]);
     return { keys: decoded(WatchKeySchema, keys) };
   });
+}
+
+export function encodeReadOutput(
+  ranges: readonly { readonly pairs: readonly StoredPair[] }[],
+): Uint8Array<ArrayBuffer> {
+  return encode(SnapshotReadOutputSchema, {
+    ranges: ranges.map(({ pairs }) => ({ values: pairs.map(toWireEntry) })),
+    readIsStronglyConsistent: true,
+    status: SnapshotReadStatus.SR_SUCCESS,
+  });
+}
+
+export function encodeWriteSuccess(version: number): Uint8Array<ArrayBuffer> {
+  return encode(AtomicWriteOutputSchema, {
+    status: AtomicWriteStatus.AW_SUCCESS,
+    versionstamp: encodeVersionstamp(version),
+  });
+}
+
+export function encodeCheckFailure(failedChecks: number[]): Uint8Array<ArrayBuffer> {
+  return encode(AtomicWriteOutputSchema, { status: AtomicWriteStatus.AW_CHECK_FAILURE, failedChecks });
+}
+
+/** A length-prefixed `WatchOutput` that marks every key as changed. */
+export function encodeWatchFrame(entries: readonly (StoredPair | undefined)[]): Uint8Array<ArrayBuffer> {
+  const body = encode(WatchOutputSchema, {
+    status: SnapshotReadStatus.SR_SUCCESS,
+    keys: entries.map((entry) => ({ changed: true, entryIfChanged: entry && toWireEntry(entry) })),
+  });
+  const frame = new Uint8Array(FRAME_LENGTH_BYTES + body.length);
+  new DataView(frame.buffer).setUint32(0, body.length, true);
+  frame.set(body, FRAME_LENGTH_BYTES);
+  return frame;
+}
+
+function encode<Schema extends DescMessage>(schema: Schema, fields: MessageInitShape<Schema>) {
+  return toBinary(schema, create(schema, fields));
+}
+
+function toWireEntry({ key, value, encoding, version }: StoredPair) {
+  return { key, value, encoding: WIRE_ENCODINGS[encoding], versionstamp: encodeVersionstamp(version) };
+}
+
+function encodeVersionstamp(version: number): Uint8Array {
+  return Uint8Array.fromHex(versionstampOf(version));
 }
 
 function asMessage<Message>(name: string, decode: () => Message): Message {

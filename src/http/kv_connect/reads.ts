@@ -6,9 +6,9 @@
 import type { Range } from "../../../packraft/mod.ts";
 import { endOfScope, type Identity } from "../../auth/mod.ts";
 import { tupleIn } from "../../encodings/mod.ts";
-import { type RangeMessage, readMessageOf, readOutputOf } from "./hot_messages.ts";
+import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
-import { decodedRead } from "./messages.ts";
+import { decodedRead, encodeReadOutput } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
 
 /** As both bounds of a range, this selects no key. */
@@ -24,10 +24,10 @@ export async function answerRead(
   body: Uint8Array,
   isAgain: boolean,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { ranges } = checkRead(readMessageOf(body) ?? decodedRead(body));
+  const { ranges } = checkRead(decodedRead(body));
   // A request without ranges does not wait for the store.
-  if (ranges.length === 0) return readOutputOf([]);
-  return readOutputOf(
+  if (ranges.length === 0) return encodeReadOutput([]);
+  return encodeReadOutput(
     await store.read(
       { space, ranges: ranges.map((range) => rangeOf(inScope(range, identity, space))) },
       isAgain,
@@ -36,7 +36,7 @@ export async function answerRead(
 }
 
 /** npm's client asks for one key as the first from there to the end of the database. No token with a prefix has that. */
-function inScope(range: RangeMessage, identity: Identity, space: string): RangeMessage {
+function inScope(range: ReadRange, identity: Identity, space: string): ReadRange {
   const { start, end, limit, reverse } = range;
   if (limit !== 1 || reverse || end.length !== 1 || end[0] !== AFTER_ALL_KEYS) return range;
   const scopeEnd = endOfScope(identity, space, start);
@@ -45,7 +45,7 @@ function inScope(range: RangeMessage, identity: Identity, space: string): RangeM
   return tupleIn(start) === undefined ? range : { ...range, end: scopeEnd };
 }
 
-function rangeOf({ start, end, limit, reverse }: RangeMessage): Range {
+function rangeOf({ start, end, limit, reverse }: ReadRange): Range {
   // In Deno KV an empty end comes before every key. In the store it would mean that the range has no end.
   const [from, before] = end.length === 0 ? [NOTHING, NOTHING] : [start, end];
   return { from, before, limit, reverse, select: "pairs" };

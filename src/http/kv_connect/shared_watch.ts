@@ -6,7 +6,7 @@
  * @module
  */
 import type { Range } from "../../../packraft/mod.ts";
-import { FRAME_LENGTH_BYTES, watchFrameOf } from "./hot_messages.ts";
+import { encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
 import type { ConnectStore } from "./store.ts";
 
 /** A frame of 0 bytes. */
@@ -99,7 +99,7 @@ export class SharedWatch {
   async #read(): Promise<WatchedState> {
     const ranges = await this.#store.read({ space: this.#space, ranges: this.#keys.map(rangeOfKey) });
     const pairs = ranges.map(({ pairs: [pair] }) => pair);
-    return { versions: pairs.map((pair) => pair?.version ?? 0).join(" "), frame: watchFrameOf(pairs) };
+    return { versions: pairs.map((pair) => pair?.version ?? 0).join(" "), frame: encodeWatchFrame(pairs) };
   }
 }
 

@@ -3,20 +3,12 @@
  *
  * @module
  */
-import { create, toBinary } from "@bufbuild/protobuf";
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
 import type { Refusal } from "../mod.ts";
 import type { CountMore } from "../limits/bodies.ts";
-import { AtomicWriteOutputSchema, AtomicWriteStatus, MutationType } from "./datapath_pb.ts";
-import {
-  type CheckMessage,
-  doneOutputOf,
-  type MutationMessage,
-  type WriteMessage,
-  writeMessageOf,
-} from "./hot_messages.ts";
-import { checkWrite } from "./limits.ts";
-import { decodedWrite } from "./messages.ts";
+import { type Check, type Mutation, MutationType } from "./datapath_pb.ts";
+import { checkWrite, type WriteMessage } from "./limits.ts";
+import { decodedWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";
 import { badRequest } from "./rejections.ts";
 import type { ConnectStore } from "./store.ts";
 import { storedValueOf } from "./values.ts";
@@ -43,25 +35,21 @@ export async function answerWrite(
   countMore: CountMore,
 ): Promise<Uint8Array<ArrayBuffer>> {
   // The message has no name here: it would be kept while the write waits for a leader.
-  const atomic = atomicOf(space, checkWrite(writeMessageOf(body) ?? decodedWrite(body)));
+  const atomic = atomicOf(space, checkWrite(decodedWrite(body)));
   // The command for the leader is a copy of all keys and values.
   countMore(body.length + (atomic.checks.length + atomic.mutations.length) * PART_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "refused") throw refusalOf(result, atomic);
-  return result.status === "done" ? doneOutputOf(version) : failedOutputOf(result);
-}
-
-function failedOutputOf({ failed }: AtomicResult): Uint8Array<ArrayBuffer> {
-  const status = AtomicWriteStatus.AW_CHECK_FAILURE;
-  const failedChecks = failed.map(({ check }) => check);
-  return toBinary(AtomicWriteOutputSchema, create(AtomicWriteOutputSchema, { status, failedChecks }));
+  return result.status === "done"
+    ? encodeWriteSuccess(version)
+    : encodeCheckFailure(result.failed.map(({ check }) => check));
 }
 
 function atomicOf(space: string, { checks, mutations }: WriteMessage): Atomic {
   return { space, checks: checks.map(storeCheckOf), mutations: mutations.map(storeMutationOf) };
 }
 
-function storeCheckOf({ key, versionstamp }: CheckMessage): Atomic["checks"][number] {
+function storeCheckOf({ key, versionstamp }: Check): Atomic["checks"][number] {
   const version = checkedVersionOf(versionstamp);
   if (version === undefined) {
     throw badRequest(`Invalid check: a versionstamp has ${versionstamp.length} bytes; give 10, or none`);
@@ -69,7 +57,7 @@ function storeCheckOf({ key, versionstamp }: CheckMessage): Atomic["checks"][num
   return { key, version };
 }
 
-function storeMutationOf(mutation: MutationMessage): StoreMutation {
+function storeMutationOf(mutation: Mutation): StoreMutation {
   const { key, mutationType, value, sumMin, sumMax, sumClamp } = mutation;
   const kind = KINDS[mutationType];
   if (kind === undefined) {
@@ -93,7 +81,7 @@ function storeMutationOf(mutation: MutationMessage): StoreMutation {
 }
 
 /** When a pair expires; 0 for never. Clients send 0 or −1 for that. */
-function expiryOf({ expireAtMs }: MutationMessage): number {
+function expiryOf({ expireAtMs }: Mutation): number {
   if (expireAtMs === 0n || expireAtMs === -1n) return 0;
   if (expireAtMs < 0n) {
     throw badRequest(`expire_at_ms is ${expireAtMs}; give a time after 1970, or 0 for never`);

@@ -5,7 +5,6 @@
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import { readMessageOf, writeMessageOf } from "../../../src/http/kv_connect/hot_messages.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../src/http/kv_connect/mod.ts";
 import { accessWith, bytesOf, DATABASE_ID, Door, exchangeWith } from "../test_server.ts";
 
@@ -180,12 +179,6 @@ Deno.test("a list that is too long is not decoded to its end", async () => {
     assertEquals(await says("snapshot_read", head, "0a00"), "Too many ranges (max 10)");
     assertEquals(await says("watch", head, "0a00"), "Too many keys (max 10)");
   }
-  const longLists = [
-    readMessageOf(bytesOf("0a00".repeat(11))),
-    writeMessageOf(bytesOf("1200".repeat(1_001))),
-    writeMessageOf(bytesOf("0a00".repeat(101))),
-  ];
-  assertEquals(longLists, [undefined, undefined, undefined]);
 });
 
 Deno.test("writes that wait count with each of their mutations, and leave room for short ones", async () => {
