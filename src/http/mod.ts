@@ -4,12 +4,11 @@
  * @module
  */
 export type { AnswerCounter, ClientLine, Exchange, Outflow } from "./exchange.ts";
-export { fewAtOnce } from "./admin/concurrency_limit.ts";
 export { type Databases, FrontDoor, pathOf } from "./router.ts";
 export { AccessGuard, type Guard } from "./guard.ts";
 export { healthRoutes } from "./admin/health.ts";
 export { HttpListener, type HttpService } from "./listener.ts";
 export { DatabaseMetrics, type FigureSource, metricsRoutes } from "./admin/metrics.ts";
 export { Refusal } from "./http_error.ts";
-export { type Audience, type Route, sentence, type Visit } from "./route.ts";
+export { type Audience, limitConcurrency, type Route, sentence, type Visit } from "./route.ts";
 export { statusRoute } from "./admin/status.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Exchange } from "./exchange.ts";
+import { Semaphore } from "../node/net/semaphore.ts";
 
 /** A request, and what the port knows of it already. */
 export interface Visit {
@@ -34,4 +35,19 @@ export function sentence(status: number, text: string, headers: Readonly<Record<
     status,
     headers: { "content-type": "text/plain; charset=utf-8", "cache-control": "no-store", ...headers },
   });
+}
+
+/**
+ * Limits the concurrent requests across `routes` and responds with 503 beyond that. Meant for routes that open a client
+ * per request: one HTTP/2 connection could otherwise exhaust the node's memory and client connections.
+ */
+export function limitConcurrency(maxRequests: number, routes: readonly Route[]): readonly Route[] {
+  const semaphore = new Semaphore(maxRequests);
+  return routes.map((route) => ({
+    ...route,
+    answer: (visit, exchange) =>
+      semaphore.hasCapacity
+        ? semaphore.run(1, async () => await route.answer(visit, exchange))
+        : sentence(503, `this node is busy with ${maxRequests} such requests, which is its limit; try again`),
+  }));
 }

@@ -24,11 +24,11 @@ import { Callers } from "./authenticator.ts";
 import {
   AccessGuard,
   DatabaseMetrics,
-  fewAtOnce,
   type FigureSource,
   FrontDoor,
   healthRoutes,
   HttpListener,
+  limitConcurrency,
   metricsRoutes,
   statusRoute,
 } from "./mod.ts";
@@ -116,7 +116,7 @@ export async function openDoor(
         () => platform.now(),
         () => node.ping(),
       ),
-      ...fewAtOnce(MAX_STATUS_VISITS, [
+      ...limitConcurrency(MAX_STATUS_VISITS, [
         statusRoute((token) =>
           clusterStatuses([own], { ...asking, ...(token === undefined ? {} : { token }) })
         ),

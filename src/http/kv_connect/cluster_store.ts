@@ -24,7 +24,7 @@ import { Gathering } from "./batcher.ts";
 import { JoinedReads } from "./coalesced_reads.ts";
 import { badRequest } from "./rejections.ts";
 import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
-import { TaskQueue } from "../limits/task_queue.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
 
 /**
  * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
@@ -51,8 +51,8 @@ export class ClusterStore implements ConnectStore {
   readonly #watchesPerConnection: number;
   readonly #further: { count: number };
   readonly #maxFurther: number;
-  readonly #shortReads = new TaskQueue(SHORT_READ_ENTRIES);
-  readonly #lists = new TaskQueue(LIST_ENTRIES);
+  readonly #shortReads = new Semaphore(SHORT_READ_ENTRIES);
+  readonly #lists = new Semaphore(LIST_ENTRIES);
   readonly #reads: Gathering;
   readonly #writes: Gathering;
   readonly #joinedReads: JoinedReads;
@@ -128,7 +128,7 @@ export class ClusterStore implements ConnectStore {
   }
 
   /** The time in line counts. Those in front have less left, so none waits there beyond its own time. */
-  async #readQueued(queue: TaskQueue, read: Read, isAgain = false) {
+  async #readQueued(queue: Semaphore, read: Read, isAgain = false) {
     const deadlineMs = this.#platform.now() + PATIENCE_MS;
     const { ranges } = await queue.run(entriesOf(read), () => {
       const timeoutMs = Math.ceil(deadlineMs - this.#platform.now());

@@ -23,7 +23,7 @@ import { BodyReader, type CountMore, REQUEST_BYTES } from "../limits/bodies.ts";
 import { FrameRoom } from "../limits/frame_budget.ts";
 import { metadataFor } from "./metadata.ts";
 import { OwedAnswer, OwedAnswers } from "../limits/pending_responses.ts";
-import { Places } from "../limits/permits.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
 import { answerRead } from "./reads.ts";
 import { badRequest, refusalOf } from "./rejections.ts";
 import { endpointFrom, type Route, routeOf } from "./routes.ts";
@@ -70,8 +70,8 @@ export class KvConnectGateway implements Databases, AnswerCounter {
   readonly #bodies: BodyReader;
   readonly #writers: Writers;
   readonly #answers: OwedAnswers;
-  readonly #reads: Places;
-  readonly #watches: Places;
+  readonly #reads: Semaphore;
+  readonly #watches: Semaphore;
   readonly #frames: FrameRoom;
   /** Kept because most requests have the same path as the one before. */
   #lastPath = "";
@@ -83,8 +83,12 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     this.#bodies = new BodyReader(clock, shares.httpRequestBytes);
     this.#writers = new Writers(clock, limits.idleTimeoutMs);
     this.#answers = new OwedAnswers(clock, shares.httpAnswerBytes, limits, this.#writers);
-    this.#reads = new Places(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, 1);
-    this.#watches = new Places(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, OWN_WATCHES);
+    this.#reads = new Semaphore(READS_PART * shares.httpRequestBytes / REQUEST_BYTES, {
+      reservePerHolder: 1,
+    });
+    this.#watches = new Semaphore(WATCH_SHARES * shares.httpAnswerBytes / WATCH_BYTES, {
+      reservePerHolder: OWN_WATCHES,
+    });
     this.#frames = new FrameRoom({
       limitBytes: shares.httpAnswerBytes,
       clock,
@@ -107,8 +111,8 @@ export class KvConnectGateway implements Databases, AnswerCounter {
       { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
       {
         share: "http_watches",
-        bytes: this.#watches.count * WATCH_BYTES,
-        limitBytes: this.#watches.maxCount * WATCH_BYTES,
+        bytes: this.#watches.used * WATCH_BYTES,
+        limitBytes: this.#watches.capacity * WATCH_BYTES,
       },
       { share: "http_frames", bytes: this.#frames.bytes, limitBytes: this.#frames.limitBytes },
     ];
@@ -218,11 +222,11 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     exchange: Exchange,
     make: (isAgain: boolean) => Promise<Uint8Array<ArrayBuffer>>,
   ): Promise<Response> {
-    const giveBack = this.#reads.take(exchange.line);
+    const giveBack = this.#reads.tryAcquire(1, exchange.line);
     if (giveBack === undefined) {
       throw new Refusal(
         "overloaded",
-        `more than ${this.#reads.maxCount} reads wait at this node (limits.memory_bytes)`,
+        `more than ${this.#reads.capacity} reads wait at this node (limits.memory_bytes)`,
       );
     }
     const answer = this.countedAnswer(exchange, MESSAGE_HEADERS, make);

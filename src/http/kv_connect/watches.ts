@@ -14,7 +14,7 @@ import { FramePace } from "../limits/frame_throttle.ts";
 import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "../limits/frame_budget.ts";
 import { decodedWatch } from "./messages.ts";
 import { OwedAnswer, type OwedAnswers } from "../limits/pending_responses.ts";
-import type { Places } from "../limits/permits.ts";
+import type { Semaphore } from "../../node/net/semaphore.ts";
 import { badRequest } from "./rejections.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
@@ -38,7 +38,7 @@ export interface WatchLimits {
   readonly answers: OwedAnswers;
   readonly frames: FrameRoom;
   /** Each watch has one. */
-  readonly places: Places;
+  readonly places: Semaphore;
   readonly writers: Writers;
 }
 
@@ -86,11 +86,11 @@ export class Watches {
     }
     if (this.#isClosed) throw new Refusal("overloaded", "this node takes no more watches at the moment");
     const { places } = this.#limits;
-    const giveBack = places.take(this);
+    const giveBack = places.tryAcquire(1, this);
     if (giveBack === undefined) {
       throw new Refusal(
         "overloaded",
-        `this node has no room for more than ${places.maxCount} watches; use another node, or raise limits.memory_bytes`,
+        `this node has no room for more than ${places.capacity} watches; use another node, or raise limits.memory_bytes`,
       );
     }
     this.#count(line, 1);

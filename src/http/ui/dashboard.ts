@@ -10,7 +10,7 @@ import { bearerTokenIn } from "../../auth/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
 import type { ClusterAdviser } from "../../diagnostics/explain/advice.ts";
 import type { Target } from "../../diagnostics/explain/cluster_reports.ts";
-import { type AnswerCounter, fewAtOnce, type Route, sentence } from "../mod.ts";
+import { type AnswerCounter, limitConcurrency, type Route, sentence } from "../mod.ts";
 import { actionRoutes } from "./action_routes.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
@@ -51,7 +51,7 @@ export function pageOf(
   const way = { self: self.address, platform };
   const routes: Route[] = [
     { path: "/", method: "GET", accepts: "text/html", audience: "anybody", answer: () => fileOf(PAGE) },
-    ...fewAtOnce(MAX_LOOKS, [{
+    ...limitConcurrency(MAX_LOOKS, [{
       path: "/page/picture",
       method: "GET",
       audience: "read",
@@ -68,7 +68,7 @@ export function pageOf(
       answer: () => new Response(null, { status: 204 }),
     },
     ...storeRoutes({ ...way, counter: store?.counter }, store?.identify),
-    ...fewAtOnce(MAX_ACTIONS, actionRoutes(way)),
+    ...limitConcurrency(MAX_ACTIONS, actionRoutes(way)),
     {
       path: "/page/*",
       method: "GET",

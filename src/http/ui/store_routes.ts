@@ -8,8 +8,8 @@ import type { Scope } from "../../auth/mod.ts";
 import { Client, type RpcClient, type Selector, StoreCalls } from "../../client/mod.ts";
 import { tupleIn } from "../../encodings/mod.ts";
 import { textOf } from "../../diagnostics/explain/json.ts";
-import { fewAtOnce, Refusal, type Route, type Visit } from "../mod.ts";
-import { TaskQueue } from "../limits/task_queue.ts";
+import { limitConcurrency, Refusal, type Route, type Visit } from "../mod.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
 import { shownKey, type ShownPair, shownPair, shownValue } from "./entry_preview.ts";
 import { BadQuestion, type Identify, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";
 
@@ -34,7 +34,7 @@ export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
       if (url === null) throw new BadQuestion("malformed request URL or Host header");
       return answer(new StoreCalls(client, way.platform), url.searchParams, visit);
     });
-  const lists = new TaskQueue(LISTS_AT_ONCE);
+  const lists = new Semaphore(LISTS_AT_ONCE);
   const looking = [
     get("/page/databases", async (calls, _query, visit) => {
       const { scopes = "everywhere" } = identify?.(visit) ?? {};
@@ -59,7 +59,7 @@ export function storeRoutes(way: Way, identify?: Identify): readonly Route[] {
       return await changesIn(new Client(calls, space), selector, after, way);
     }),
   ];
-  return [...fewAtOnce(MAX_VISITS, looking), ...fewAtOnce(MAX_VISITS, watching)];
+  return [...limitConcurrency(MAX_VISITS, looking), ...limitConcurrency(MAX_VISITS, watching)];
 }
 
 /** A scope, with its prefix as a visitor would type it. */

@@ -10,7 +10,7 @@
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
 import { ANYBODY, type Credentials, type Identity, OWN_PROCESS } from "../../auth/mod.ts";
 import { type AnswerBuffers, free } from "./response_buffers.ts";
-import type { ByteRoom } from "../net/byte_budget.ts";
+import type { Semaphore } from "../net/semaphore.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { Principal } from "../../state_machine/mod.ts";
 import type { NewsStream } from "../../replica/mod.ts";
@@ -36,7 +36,7 @@ export interface SharedWriting {
   /** Limits how much of long answers is made in one turn. */
   readonly budget: TurnBudget;
   /** Counts the memory of answers that exist and that clients have not taken. */
-  readonly unread: ByteRoom;
+  readonly unread: Semaphore;
   readonly buffers: AnswerBuffers;
   readonly limits: Pick<Limits, "requestsInFlight" | "longAnswers">;
   /** Is told who is in the middle of a long answer. */
@@ -58,6 +58,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   /** The present write. */
   #leaving: ByteWriter | undefined;
   readonly #longAnswers: LongAnswer[] = [];
+  readonly #timers: Pick<Timers, "soon">;
   readonly #subscriptions: Subscriptions;
   readonly #shared: SharedWriting;
   /** The part of `unread` that belongs to this connection. */
@@ -88,10 +89,11 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   constructor(
     luid: string,
     stream: ByteStream,
-    timers: Pick<Timers, "now" | "after">,
+    timers: Pick<Timers, "now" | "after" | "soon">,
     shared: SharedWriting,
   ) {
     super(luid, stream, () => timers.now());
+    this.#timers = timers;
     this.#subscriptions = new Subscriptions(timers);
     this.#shared = shared;
   }
@@ -252,14 +254,15 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     const { requestsInFlight, longAnswers } = this.#shared.limits;
     return this.#inFlight < requestsInFlight && this.#longAnswers.length < longAnswers &&
       this.owedBytes < MAX_OWED_BYTES &&
-      (this.#inFlight <= this.#longAnswers.length + this.#subscriptions.size || this.#shared.unread.hasRoom);
+      (this.#inFlight <= this.#longAnswers.length + this.#subscriptions.size ||
+        this.#shared.unread.hasCapacity);
   }
 
   #countUnread(): void {
     const bytes = this.#isGone ? 0 : memoryOf(this.#filling) + memoryOf(this.#leaving);
     const more = bytes - this.#unreadBytes;
     this.#unreadBytes = bytes;
-    this.#shared.unread.change(more);
+    this.#shared.unread.adjust(more);
   }
 
   /** Writes the answers, and continues with those that come meanwhile. */
@@ -307,7 +310,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (this.#longAnswers.length === 0 && !this.#subscriptions.hasNews) return true;
     const { budget, unread, watch } = this.#shared;
     // Checked only here: of all connections that waited for this room, the first may have taken it.
-    if (!budget.hasRoom || !unread.hasRoom) return this.owedBytes > 0;
+    if (!budget.hasRoom || !unread.hasCapacity) return this.owedBytes > 0;
     const before = this.owedBytes;
     budget.during(() => watch.during(this.luid, "a piece of a long answer", () => this.#makePieces()));
     budget.spend(this.owedBytes - before);
@@ -344,10 +347,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     if (this.#isWaitingForRoom) return;
     this.#isWaitingForRoom = true;
     const { budget, unread } = this.#shared;
-    (unread.hasRoom ? budget : unread).whenRoom(() => {
+    const resume = () => {
       this.#isWaitingForRoom = false;
       this.write();
-    });
+    };
+    if (unread.hasCapacity) budget.whenRoom(resume);
+    else unread.whenAvailable(() => this.#timers.soon(resume));
   }
 
   /** Counts the answers of the last write as sent. */

@@ -17,7 +17,7 @@ import { type ShareReport, Tally, type Timed } from "../../observability/metrics
 import type { NewsStream } from "../../replica/mod.ts";
 import type { Cluster } from "../../replica/foreign_nodes.ts";
 import { AnswerBuffers } from "./response_buffers.ts";
-import { ByteRoom, RoomPart } from "../net/byte_budget.ts";
+import { Semaphore } from "../net/semaphore.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";
 import {
   clusterRefusalOf,
@@ -140,10 +140,10 @@ export class ClientListener {
   /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
   readonly #rejected = new Map<ClientConnection, () => void>();
   /** The memory of all requests that have no answer yet. */
-  readonly #pending: ByteRoom;
+  readonly #pending: Semaphore;
   /** The parts of it that requests keep for as long as their clients like. */
-  readonly #subscribed: RoomPart;
-  readonly #answering: RoomPart;
+  readonly #subscribed: Semaphore;
+  readonly #answering: Semaphore;
   readonly #writing: SharedWriting;
   readonly #reading: SharedReading;
   readonly #shortAnswers: TurnBudget;
@@ -158,18 +158,16 @@ export class ClientListener {
     const { timers, budgetTimers = timers, watch, limits, shares: memory } = options;
     this.#options = options;
     // When requests arrive faster than the disks can store them, they wait at the clients.
-    this.#pending = new ByteRoom(memory.requestBytes, timers);
-    this.#subscribed = new RoomPart(
-      this.#pending,
-      memory.requestBytes * SUBSCRIBED_PART,
-      OWN_SUBSCRIBED_BYTES,
-    );
-    this.#answering = new RoomPart(
-      this.#pending,
-      memory.requestBytes * LONG_ANSWERS_PART,
-      OWN_LONG_ANSWER_BYTES,
-    );
-    const unread = new ByteRoom(memory.answerBytes, timers);
+    this.#pending = new Semaphore(memory.requestBytes);
+    this.#subscribed = new Semaphore(memory.requestBytes * SUBSCRIBED_PART, {
+      parent: this.#pending,
+      reservePerHolder: OWN_SUBSCRIBED_BYTES,
+    });
+    this.#answering = new Semaphore(memory.requestBytes * LONG_ANSWERS_PART, {
+      parent: this.#pending,
+      reservePerHolder: OWN_LONG_ANSWER_BYTES,
+    });
+    const unread = new Semaphore(memory.answerBytes);
     const budget = new TurnBudget(LONG_ANSWER_BYTES_PER_TURN, budgetTimers, LONG_ANSWER_PAUSE_MS);
     const readers = new LongReaders<ClientConnection>({
       machine: options.machine,
@@ -188,7 +186,7 @@ export class ClientListener {
       maxIncompleteBytes: memory.clientFrameBytes,
       frameLimitMs: limits.frameTimeoutMs,
       idleLimitMs: limits.idleTimeoutMs,
-      isCrowded: () => unread.isWanted || this.#answering.isNearlyFull,
+      isCrowded: () => unread.hasWaiters || this.#answering.available < OWN_LONG_ANSWER_BYTES,
       timers,
       reject: (client, detail) => this.#rejectConnection(client, detail),
       onClosed: (kind, luid, detail) => options.trouble.say(`client ${kind}`, `${luid}: closed, ${detail}`),
@@ -215,8 +213,8 @@ export class ClientListener {
     const { shares: { clientFrameBytes, requestBytes, answerBytes, oldDataBytes }, machine } = this.#options;
     return [
       { share: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
-      { share: "requests", bytes: this.#pending.bytes, limitBytes: requestBytes },
-      { share: "answers", bytes: this.#writing.unread.bytes, limitBytes: answerBytes },
+      { share: "requests", bytes: this.#pending.used, limitBytes: requestBytes },
+      { share: "answers", bytes: this.#writing.unread.used, limitBytes: answerBytes },
       { share: "old_data", bytes: estimateOf(machine, "surplusBytes"), limitBytes: oldDataBytes },
     ];
   }
@@ -240,13 +238,13 @@ export class ClientListener {
       ? this.#send(client, transactionId, responses)
       : this.#sendPages(asker, responses);
     if (asker.answerBytes > 0) this.#lastReadBytes = answerBytes;
-    this.#writing.unread.change(-asker.answerBytes);
-    this.#pending.change(-bytes);
+    this.#writing.unread.adjust(-asker.answerBytes);
+    this.#pending.adjust(-bytes);
   }
 
   /** A long answer keeps its request until the client has taken the answers before it. */
   #sendPages({ client, transactionId, bytes }: ClientAsker, responses: Iterable<ClientResponse>): number {
-    const release = this.#answering.hold(client, bytes + LONG_ANSWER_BYTES);
+    const release = this.#answering.tryAcquire(bytes + LONG_ANSWER_BYTES, client);
     if (release !== undefined) return this.#send(client, transactionId, responses, release);
     this.refusals.add("busy");
     return this.#send(client, transactionId, [noRoomFor("the reads that wait for slow readers")]);
@@ -258,7 +256,7 @@ export class ClientListener {
     const isAtLimit = client.subscriptionCount >= this.#options.limits.subscriptions;
     const release = isAtLimit
       ? undefined
-      : this.#subscribed.hold(client, bytes + SUBSCRIPTION_BYTES + news.sizeBytes);
+      : this.#subscribed.tryAcquire(bytes + SUBSCRIPTION_BYTES + news.sizeBytes, client);
     if (release === undefined) {
       news.end();
       return this.completeRequest(asker, [
@@ -267,7 +265,7 @@ export class ClientListener {
     }
     asker.isAnswered = true;
     client.tell(transactionId, news, () => this.#writeSoon(client), release);
-    this.#pending.change(-bytes);
+    this.#pending.adjust(-bytes);
   }
 
   /** Writes the answers of this turn. */
@@ -388,14 +386,14 @@ export class ClientListener {
     if (message.type === "UnsubscribeRequest") client.tellNoMore(message.subscription);
     const asker = new ClientAsker(client, transactionId, bytes, number);
     if (message.type === "GetRequest" || message.type === "QueryRequest") this.#expectRead(asker);
-    this.#pending.change(bytes);
-    this.#writing.unread.change(asker.answerBytes);
+    this.#pending.adjust(bytes);
+    this.#writing.unread.adjust(asker.answerBytes);
     this.#options.request(asker, message);
-    return this.#pending.hasRoom && client.hasRoomForMore;
+    return this.#pending.hasCapacity && client.hasRoomForMore;
   }
 
   #overdraftOf(bytes: number): ClientResponse | undefined {
-    const isOverdrawn = this.#pending.bytes > this.#options.shares.requestBytes * OVERDRAWN_PART;
+    const isOverdrawn = this.#pending.used > this.#options.shares.requestBytes * OVERDRAWN_PART;
     return isOverdrawn && bytes > SHORT_REQUEST_BYTES ? noRoomFor("the requests that wait") : undefined;
   }
 
@@ -449,8 +447,8 @@ export class ClientListener {
 
   /** Calls `run` when there is room. Until then, nothing more is read from this client. */
   #whenRoomForMore(client: ClientConnection, run: () => void): void {
-    if (this.#pending.hasRoom) return client.whenRoomForMore(run);
-    this.#pending.whenRoom(() => this.#whenRoomForMore(client, run));
+    if (this.#pending.hasCapacity) return client.whenRoomForMore(run);
+    this.#pending.whenAvailable(() => this.#options.timers.soon(() => this.#whenRoomForMore(client, run)));
   }
 
   #refuse(client: ClientConnection, transactionId: string, refusal: ClientResponse): void {

@@ -7,7 +7,7 @@
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import { AnswerBuffers } from "../../node/clients/response_buffers.ts";
-import { ByteRoom } from "../../node/net/byte_budget.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
 import { ClientConnection } from "../../node/clients/client_connection.ts";
 import { ClientAsker } from "../../node/clients/client_listener.ts";
 import type { ByteStream } from "../../node/platform.ts";
@@ -30,7 +30,7 @@ const NO_STREAM: ByteStream = {
 export const ONLOOKER = new ClientAsker(
   new ClientConnection("", NO_STREAM, NO_TIMERS, {
     budget: new TurnBudget(0, NO_TIMERS),
-    unread: new ByteRoom(0, NO_TIMERS),
+    unread: new Semaphore(0),
     buffers: new AnswerBuffers(),
     limits: DEFAULT_LIMITS,
     watch: { during: (_who, _what, step) => step() },

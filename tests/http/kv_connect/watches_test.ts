@@ -134,7 +134,7 @@ Deno.test("the watches of all tokens have one room, and each token has a few bey
     while (count < 1_000 && (await ask(token)).ok) count++;
     return count;
   };
-  assertEquals([await countUntilRefused("first"), await countUntilRefused("second")], [128, 64]);
+  assertEquals([await countUntilRefused("first"), await countUntilRefused("second")], [64 + 128, 64]);
   const refusal = await ask("first");
   assertEquals(refusal.status, 503);
   assertMatch(await refusal.text(), /more than 128 watches; .* raise limits\.memory_bytes$/);

@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { AnswerBuffers } from "../../../src/node/clients/response_buffers.ts";
-import { ByteRoom } from "../../../src/node/net/byte_budget.ts";
+import { Semaphore } from "../../../src/node/net/semaphore.ts";
 import { ClientConnection, type SharedWriting } from "../../../src/node/clients/client_connection.ts";
 import { TurnBudget } from "../../../src/node/loop/loop_budget.ts";
 import { NewsStream } from "../../../src/replica/requests/watch_stream.ts";
@@ -31,7 +31,7 @@ function connectionOn(
   pair: SocketPair,
   {
     budget = new TurnBudget(Infinity, PLATFORM),
-    unread = new ByteRoom(Infinity, PLATFORM),
+    unread = new Semaphore(Infinity),
     buffers = new AnswerBuffers(),
     watch = UNWATCHED,
   }: Partial<
@@ -233,12 +233,12 @@ testOnLoopback(
   async () => {
     using stalled = await SocketPair.open();
     using waiting = await SocketPair.open();
-    const shared = { unread: new ByteRoom(1, PLATFORM), budget: new TurnBudget(Infinity, PLATFORM) };
+    const shared = { unread: new Semaphore(1), budget: new TurnBudget(Infinity, PLATFORM) };
     const [first, second] = [connectionOn(stalled, shared), connectionOn(waiting, shared)];
     const [made, madeLater] = [{ count: 0 }, { count: 0 }];
     first.expectAnswer();
     answer(first, "stalled", flood(made));
-    await until(() => !shared.unread.hasRoom && made.count > 0, "the first takes the room");
+    await until(() => !shared.unread.hasCapacity && made.count > 0, "the first takes the room");
     // Until its socket is full, it has the room again and again.
     for (let before = -1; before < made.count; await pause(20)) before = made.count;
     for (let i = 0; i < 2; i++) second.expectAnswer();
@@ -252,7 +252,7 @@ testOnLoopback(
     stalled.near.close();
     await told((done) => second.whenAnswered(done));
     assertEquals(madeLater.count, FLOOD_BYTES / (64 * 1024));
-    assertEquals(shared.unread.hasRoom, true, "nothing is left of either");
+    assertEquals(shared.unread.hasCapacity, true, "nothing is left of either");
     waiting.near.close();
     assertEquals(await all > FLOOD_BYTES, true);
   },
@@ -260,14 +260,14 @@ testOnLoopback(
 
 testOnLoopback("a client that has taken all, and waits for room that others hold, is not late", async () => {
   using pair = await SocketPair.open();
-  const unread = new ByteRoom(FLOOD_BYTES, PLATFORM);
+  const unread = new Semaphore(FLOOD_BYTES);
   const client = connectionOn(pair, { unread });
   const all = countToEnd(pair.far);
   client.expectAnswer();
   client.enqueue("long", flood({ count: 0 }));
   client.write();
-  unread.change(FLOOD_BYTES);
-  await until(() => unread.isWanted, "it waits for room");
+  unread.adjust(FLOOD_BYTES);
+  await until(() => unread.hasWaiters, "it waits for room");
   assertEquals([client.offeredSinceMs, client.untakenSinceMs], [undefined, undefined]);
   client.close();
   await all;
@@ -318,7 +318,7 @@ testOnLoopback(
   "a client that watches still gets one request at a time where others leave no room",
   async () => {
     using pair = await SocketPair.open();
-    const client = connectionOn(pair, { unread: new ByteRoom(0, PLATFORM) });
+    const client = connectionOn(pair, { unread: new Semaphore(0) });
     const question = new ByteWriter();
     question.raw(Uint8Array.of(0, STORE_QUESTIONS.watch.number));
     STORE_QUESTIONS.watch.schema.write(question, {
@@ -340,16 +340,16 @@ testOnLoopback(
   "ClientConnection keeps no buffer when its answers have left, and the next one uses it",
   async () => {
     using pair = await SocketPair.open();
-    const shared = { buffers: new AnswerBuffers(), unread: new ByteRoom(Infinity, PLATFORM) };
+    const shared = { buffers: new AnswerBuffers(), unread: new Semaphore(Infinity) };
     const client = connectionOn(pair, shared);
     for (let i = 0; i < 1_000; i++) {
       client.expectAnswer();
       answer(client, `${i}`, [pong(1)]);
     }
     const { owedBytes } = client;
-    assertEquals(shared.unread.bytes >= owedBytes, true);
+    assertEquals(shared.unread.used >= owedBytes, true);
     await told((done) => client.whenAnswered(done));
-    assertEquals([shared.unread.bytes, shared.buffers.take().capacity >= owedBytes], [0, true]);
+    assertEquals([shared.unread.used, shared.buffers.take().capacity >= owedBytes], [0, true]);
     client.close();
   },
 );

@@ -4,7 +4,7 @@ import { concat } from "@std/bytes";
 import { encodePacket } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { AnswerBuffers } from "../../../src/node/clients/response_buffers.ts";
-import { ByteRoom } from "../../../src/node/net/byte_budget.ts";
+import { Semaphore } from "../../../src/node/net/semaphore.ts";
 import { ClientConnection } from "../../../src/node/clients/client_connection.ts";
 import { Conversation } from "../../../src/node/clients/request_reader.ts";
 import { SharedReading } from "../../../src/node/net/packet_receiver.ts";
@@ -38,7 +38,7 @@ class Talk {
     const budget = new TurnBudget(Infinity, timers);
     const client = this.client = new ClientConnection("client", stream, timers, {
       budget,
-      unread: new ByteRoom(Infinity, timers),
+      unread: new Semaphore(Infinity),
       buffers: new AnswerBuffers(),
       limits: { ...DEFAULT_LIMITS, requestsInFlight: 1 },
       watch: { during: (_who, _what, step) => step() },

@@ -6,7 +6,7 @@ import { assertEquals } from "@std/assert";
 import { type ClientResponse, MAX_VALUE_BYTES, PacketReader } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { AnswerBuffers } from "../../../src/node/clients/response_buffers.ts";
-import { ByteRoom } from "../../../src/node/net/byte_budget.ts";
+import { Semaphore } from "../../../src/node/net/semaphore.ts";
 import { TurnBudget } from "../../../src/node/loop/loop_budget.ts";
 import { clientOn } from "../client_on.ts";
 import { pause, PLATFORM, readToEnd, SocketPair, testOnLoopback, told } from "../loopback.ts";
@@ -72,7 +72,7 @@ for (const limit of LIMITS_BYTES) {
         const client = clientOn(pair.near, {
           budget: new TurnBudget(512 * 1024, PLATFORM),
           buffers: new AnswerBuffers(),
-          unread: new ByteRoom(1024 * 1024, PLATFORM),
+          unread: new Semaphore(1024 * 1024),
           limits: DEFAULT_LIMITS,
           watch: { during: (_who, _what, step) => step() },
         });

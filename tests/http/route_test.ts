@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { type Exchange, fewAtOnce, type Route, type Visit } from "../../../src/http/mod.ts";
+import { type Exchange, limitConcurrency, type Route, type Visit } from "../../src/http/mod.ts";
 
-Deno.test("fewAtOnce() refuses visits beyond its limit, and a visit that ends or fails makes room", async () => {
+Deno.test("limitConcurrency() refuses visits beyond its limit, and a visit that ends or fails makes room", async () => {
   const open: PromiseWithResolvers<Response>[] = [];
   const routeAt = (path: string): Route => ({
     path,
@@ -13,7 +13,7 @@ Deno.test("fewAtOnce() refuses visits beyond its limit, and a visit that ends or
       return answer.promise;
     },
   });
-  const routes = fewAtOnce(2, [routeAt("/a"), routeAt("/b")]);
+  const routes = limitConcurrency(2, [routeAt("/a"), routeAt("/b")]);
   const visit = async (at: number) => (await routes[at]?.answer({} as Visit, {} as Exchange))?.status;
 
   const [first, second] = [visit(0), visit(1)];

@@ -1,8 +1,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { TaskQueue } from "../../../src/http/limits/task_queue.ts";
+import { Semaphore } from "../../../src/node/net/semaphore.ts";
 
 Deno.test("so many tasks run at once, the others in their order, also after one that fails", async () => {
-  const queue = new TaskQueue(2);
+  const queue = new Semaphore(2);
   const begun: number[] = [];
   const ends = Array.from({ length: 5 }, () => Promise.withResolvers<number>());
   const results = ends.map(({ promise }, i) =>
@@ -22,7 +22,7 @@ Deno.test("so many tasks run at once, the others in their order, also after one 
 });
 
 Deno.test("light tasks do not pass a heavy one that waits, and one without weight never waits", async () => {
-  const queue = new TaskQueue(10);
+  const queue = new Semaphore(10);
   const begun: string[] = [];
   const first = Promise.withResolvers<void>();
   const run = (name: string, weight: number, ended = Promise.resolve()) =>
@@ -39,7 +39,7 @@ Deno.test("light tasks do not pass a heavy one that waits, and one without weigh
 });
 
 Deno.test("urgent tasks go before those that wait, in their own order", async () => {
-  const queue = new TaskQueue(1);
+  const queue = new Semaphore(1);
   const begun: string[] = [];
   await Promise.all(
     ["first", "plain", "urgent 1", "urgent 2"].map((name) =>
@@ -47,4 +47,41 @@ Deno.test("urgent tasks go before those that wait, in their own order", async ()
     ),
   );
   assertEquals(begun, ["first", "urgent 1", "urgent 2", "plain"]);
+});
+
+Deno.test("holders keep their reserve when the capacity is exhausted, and it is not charged to the parent", () => {
+  const parent = new Semaphore(1_000);
+  const child = new Semaphore(100, { parent, reservePerHolder: 10 });
+  const [greedy, modest] = [{}, {}];
+  for (let round = 0; round < 2; round++) {
+    const releases = [
+      child.tryAcquire(10, greedy),
+      child.tryAcquire(100, greedy),
+      child.tryAcquire(10, modest),
+    ];
+    assertEquals([parent.used, child.used, child.available], [100, 120, 0]);
+    assertEquals([child.tryAcquire(1, greedy), child.tryAcquire(1, modest)], [undefined, undefined]);
+    for (const release of releases) release?.();
+    assertEquals([parent.used, child.used, child.available], [0, 0, 100]);
+  }
+});
+
+Deno.test("whenAvailable() wakes every waiter once an overdraft is released", () => {
+  const semaphore = new Semaphore(10);
+  let woken = 0;
+  semaphore.adjust(15);
+  for (let i = 0; i < 2; i++) semaphore.whenAvailable(() => woken++);
+  semaphore.adjust(-5);
+  assertEquals([woken, semaphore.hasWaiters], [0, true]);
+  semaphore.adjust(-1);
+  assertEquals([woken, semaphore.hasWaiters], [2, false]);
+});
+
+Deno.test("run() releases the weight of a task that throws synchronously", async () => {
+  const semaphore = new Semaphore(1);
+  await assertRejects(() =>
+    semaphore.run(1, () => {
+      throw new RangeError();
+    }), RangeError);
+  assertEquals(semaphore.used, 0);
 });
