@@ -41,7 +41,7 @@ export class DatabaseMetrics {
   readonly #statuses = new Tally();
 
   note(tookMs: number, status: number): void {
-    this.#durations.observe(tookMs);
+    this.#durations.add(tookMs);
     this.#statuses.add(`${status}`);
   }
 

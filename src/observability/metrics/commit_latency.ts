@@ -40,7 +40,7 @@ export class CommitWatch {
     for (let batch = this.#batches.first; batch !== undefined; batch = this.#batches.first) {
       if (batch.upTo > commitIndex) return;
       const isOfThisTurn = batch.beganMs === beganMs;
-      this.#commits.observe((isOfThisTurn ? endedMs : beganMs) - batch.beganMs, batch.count);
+      this.#commits.add((isOfThisTurn ? endedMs : beganMs) - batch.beganMs, batch.count);
       this.#batches.shift();
     }
   }

@@ -1,10 +1,10 @@
 /**
- * Counts how long something took. It keeps no single time, so it takes the same memory however much happens.
+ * A fixed-bucket latency histogram, used by metrics and benchmarks.
  *
  * @module
  */
 
-/** The upper bounds of the buckets, inclusive. One more bucket holds all that took longer. */
+/** Inclusive upper bounds of the buckets exported to Prometheus. */
 export const BOUNDS_MS: readonly number[] = [
   0.1,
   0.2,
@@ -28,14 +28,31 @@ export const BOUNDS_MS: readonly number[] = [
 export type Buckets = readonly number[];
 
 export class Histogram {
-  readonly #buckets: number[] = Array.from({ length: BOUNDS_MS.length + 1 }, () => 0);
+  readonly #boundsMs: readonly number[];
+  readonly #buckets: number[];
+  #count = 0;
   #sumMs = 0;
+  #minMs = NaN;
+  #maxMs = NaN;
 
-  /** Notes that `count` things took `ms` each. */
-  observe(ms: number, count = 1): void {
-    let at = 0;
-    while (ms > (BOUNDS_MS[at] ?? Infinity)) at++;
-    this.#buckets[at] = (this.#buckets[at] ?? 0) + count;
+  /** @param boundsMs ascending, inclusive upper bounds; an overflow bucket is added */
+  constructor(boundsMs = BOUNDS_MS) {
+    this.#boundsMs = boundsMs;
+    this.#buckets = Array.from({ length: boundsMs.length + 1 }, () => 0);
+  }
+
+  /** Records `count` samples of `ms` each. */
+  add(ms: number, count = 1): void {
+    let low = 0;
+    for (let high = this.#boundsMs.length; low < high;) {
+      const middle = (low + high) >>> 1;
+      if (ms > (this.#boundsMs[middle] ?? Infinity)) low = middle + 1;
+      else high = middle;
+    }
+    this.#buckets[low] = (this.#buckets[low] ?? 0) + count;
+    if (this.#count === 0 || ms < this.#minMs) this.#minMs = ms;
+    if (this.#count === 0 || ms > this.#maxMs) this.#maxMs = ms;
+    this.#count += count;
     this.#sumMs += ms * count;
   }
 
@@ -43,8 +60,39 @@ export class Histogram {
     return this.#buckets;
   }
 
+  get count(): number {
+    return this.#count;
+  }
+
   get sumMs(): number {
     return this.#sumMs;
+  }
+
+  /** NaN if the histogram is empty, as are the maximum and the percentiles. */
+  get minMs(): number {
+    return this.#minMs;
+  }
+
+  get maxMs(): number {
+    return this.#maxMs;
+  }
+
+  /** The percentile for a `fraction` in (0, 1], accurate to one bucket. */
+  percentileMs(fraction: number): number {
+    if (Math.ceil(this.#count * fraction) === this.#count) return this.#maxMs;
+    const estimateMs = quantileMs(this.#buckets, fraction, this.#boundsMs) ?? NaN;
+    return Math.min(this.#maxMs, Math.max(this.#minMs, estimateMs));
+  }
+
+  /** Sample counts for coarser ranges with these ascending lower bounds. The first range includes smaller samples. */
+  countsFrom(startsMs: readonly number[]): number[] {
+    const counts = startsMs.map(() => 0);
+    for (const [bucket, count] of this.#buckets.entries()) {
+      const boundMs = this.#boundsMs[bucket] ?? Infinity;
+      const range = Math.max(0, startsMs.findLastIndex((startMs) => startMs <= boundMs));
+      counts[range] = (counts[range] ?? 0) + count;
+    }
+    return counts;
   }
 }
 
@@ -57,17 +105,17 @@ export function bucketsSince(before: Buckets, now: Buckets): Buckets {
  * The time that a part of all things took at most: 0.99 for the 99th percentile. Undefined if there were none. Within a
  * bucket the times are taken as evenly spread, so this can be wrong by the width of a bucket.
  */
-export function quantileMs(buckets: Buckets, part: number): number | undefined {
+export function quantileMs(buckets: Buckets, part: number, boundsMs = BOUNDS_MS): number | undefined {
   const total = buckets.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
   const wanted = part * total;
   let below = 0;
   for (const [at, count] of buckets.entries()) {
-    const [from, to] = [BOUNDS_MS[at - 1] ?? 0, BOUNDS_MS[at]];
+    const [from, to] = [boundsMs[at - 1] ?? 0, boundsMs[at]];
     if (count > 0 && below + count >= wanted) {
       return to === undefined ? from : from + (to - from) * ((wanted - below) / count);
     }
     below += count;
   }
-  return BOUNDS_MS.at(-1);
+  return boundsMs.at(-1);
 }

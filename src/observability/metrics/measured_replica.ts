@@ -90,7 +90,7 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     if (this.#queuedMs !== undefined && (view.role !== "leader" || view.lastLogIndex > this.#lastLogIndex)) {
       // What waits is proposed at the beginning of a flush, all of it or nothing.
       if (view.role === "leader") {
-        this.#metrics.queue.observe(this.#beganMs - this.#queuedMs, this.#queuedCount);
+        this.#metrics.queue.add(this.#beganMs - this.#queuedMs, this.#queuedCount);
       }
       this.#queuedMs = undefined;
       this.#queuedCount = 0;
@@ -103,11 +103,11 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     if (committed.length === 0) return;
     const beganMs = this.#now();
     super.applyAll(committed);
-    this.#metrics.applies.observe(this.#now() - beganMs);
+    this.#metrics.applies.add(this.#now() - beganMs);
   }
 
   #noteAnswer({ kind, beganMs, count }: Timed): void {
-    this.#metrics.answers[kind].observe(this.#now() - beganMs, count);
+    this.#metrics.answers[kind].add(this.#now() - beganMs, count);
   }
 }
 

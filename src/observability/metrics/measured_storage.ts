@@ -16,7 +16,7 @@ export function measuredStorage(
   return new StorageWithSync(storage, () => {
     const beganMs = now();
     storage.sync();
-    syncs.observe(now() - beganMs);
+    syncs.add(now() - beganMs);
   });
 }
 

@@ -62,7 +62,7 @@ export class NodeMetrics {
 
   /** A turn is over. */
   turned(beganMs: number, endedMs: number, log: LogEnds): void {
-    this.turns.observe(endedMs - beganMs);
+    this.turns.add(endedMs - beganMs);
     this.#commitWatch.turned(beganMs, endedMs, log);
     if (log.role === "leader") this.#ledMs = beganMs;
     if (this.recent.isDue(endedMs)) this.recent.roll(endedMs, this.#totals());

@@ -6,19 +6,19 @@ import { textOfFamilies } from "../../../src/observability/metrics/mod.ts";
 Deno.test("a percentile lies within the bucket of its time", () => {
   const histogram = new Histogram();
   assertEquals(quantileMs(histogram.buckets, 0.5), undefined);
-  histogram.observe(0.3, 98);
-  histogram.observe(7);
-  histogram.observe(60_000);
+  histogram.add(0.3, 98);
+  histogram.add(7);
+  histogram.add(60_000);
   assertEquals([0.98, 0.99, 1].map((part) => quantileMs(histogram.buckets, part)), [0.5, 10, 10_000]);
   const before = [...histogram.buckets];
-  histogram.observe(1.5, 2);
+  histogram.add(1.5, 2);
   assertEquals(quantileMs(bucketsSince(before, histogram.buckets), 0.5), 1.5);
 });
 
 Deno.test("the text has buckets in seconds that each count all below, and words that cannot end a line", () => {
   const histogram = new Histogram();
-  histogram.observe(0.05, 3);
-  histogram.observe(20_000);
+  histogram.add(0.05, 3);
+  histogram.add(20_000);
   const text = textOfFamilies([
     { name: "a_seconds", help: "A.", type: "histogram", samples: [{ histogram }] },
     { name: "b_total", help: "B.", type: "counter", samples: [{ labels: { why: 'a "\\\n' }, value: 2 }] },

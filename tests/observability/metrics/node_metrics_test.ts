@@ -60,7 +60,7 @@ Deno.test("the last ten minutes are kept in intervals of five seconds", () => {
   for (let second = 0; second <= 700; second++) {
     fixture.counts[0] = ["PutRequest", 10 * second];
     fixture.counts[1] = ["QueryRequest", second];
-    fixture.metrics.answers.write.observe(3);
+    fixture.metrics.answers.write.add(3);
     fixture.turn(second * 1_000, "follower", 0, 0);
   }
   const { intervals } = fixture.metrics.recent;
