@@ -68,6 +68,4 @@ export * from "./messages/messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
 export * from "./messages/store_messages.ts";
-export { hideTlsChain } from "./tls/tls_chain.ts";
-export { limitTlsIntake } from "./tls/tls_read_limit.ts";
 export * from "./messages/versionstamps.ts";

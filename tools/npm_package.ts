@@ -12,6 +12,7 @@ import { VERSION } from "../src/version.ts";
 const ROOT = new URL("../", import.meta.url);
 /** What the package consists of: the client and what it imports. */
 const FOLDERS = ["src/client", "src/encodings", "packraft"] as const;
+const WORKAROUNDS = "src/platform/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
   ".": "src/client/public",
   "./client": "src/client/public",
@@ -31,7 +32,7 @@ export async function makeNpmPackage(output: string): Promise<void> {
   });
   await Deno.mkdir(output, { recursive: true });
   const folder = await Deno.realPath(output);
-  const sources = FOLDERS.flatMap(sourcesIn);
+  const sources = [...FOLDERS.flatMap(sourcesIn), WORKAROUNDS];
   await transpile(sources, folder);
   for (const source of sources) {
     for (const ending of [".js", ".d.ts"]) {

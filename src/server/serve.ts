@@ -14,7 +14,7 @@ import {
   requireOptions,
   type RunningNode,
 } from "../node/mod.ts";
-import { followedAccess, lineLog, requireDenoVersion } from "../platform/deno/mod.ts";
+import { followedAccess, lineLog, requireDenoVersion, untestedDenoWarning } from "../platform/deno/mod.ts";
 import { startNode as startBareNode } from "./start.ts";
 import { nameOf } from "../client/mod.ts";
 import type { ClusterAdviser } from "../diagnostics/explain/advice.ts";
@@ -88,6 +88,8 @@ export async function startNodeWith(prepare: PrepareDoor, options: ServingOption
   requireOptions("startNode", options);
   try {
     const log = harmlessLog(options.log ?? lineLog());
+    const warning = untestedDenoWarning();
+    if (warning !== undefined) log(warning, { level: "warn" });
     return await withOwnMachine(options, () => startWithAccess(prepare, options, log));
   } catch (error) {
     throw directoryErrorOf(error, options.dataDirectory);

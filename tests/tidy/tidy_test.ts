@@ -50,7 +50,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/node",
     "src/version.ts",
   ],
-  "src/client": ["packraft", "src/encodings"],
+  "src/client": ["packraft", "src/encodings", "src/platform/deno/workarounds/node_sockets.ts"],
   "src/diagnostics": ["packraft", "src/client"],
   "src/http": [
     "packraft",
@@ -216,7 +216,9 @@ tidyTest("imports point downwards only", () => {
     const folder = layerOf(file.path);
     const allowed = [folder, ...(ALLOWED_IMPORTS[folder] ?? [])];
     for (const target of relativeImportsOf(file)) {
-      if (!allowed.includes(layerOf(target))) wrong.push(`${file.path} imports ${target}`);
+      if (!allowed.includes(layerOf(target)) && !allowed.includes(target)) {
+        wrong.push(`${file.path} imports ${target}`);
+      }
     }
   }
   assertEquals(wrong, []);
@@ -309,6 +311,14 @@ tidyTest(
     ]);
   },
 );
+
+tidyTest("Deno internals are used only in the workarounds folder", () => {
+  const internals = /\b_handle\b|_nativeTcpHandle|Deno(\.|, ")internal|tcp_wrap|ownerSymbol/;
+  const paths = sourceFiles(["packraft", "src"]).filter(({ text }) => internals.test(text)).map(({ path }) =>
+    path
+  );
+  assertEquals(paths.filter((path) => !path.startsWith("src/platform/deno/workarounds/")), []);
+});
 
 tidyTest("files are snake_case nouns", () => {
   const wrong = sourceFiles(["packraft", "src", "tests", "tools", "bench"]).map((file) => file.path)

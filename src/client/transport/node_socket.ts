@@ -5,10 +5,14 @@
  */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { hideTlsChain, limitTlsIntake } from "../../../packraft/mod.ts";
 import { requireCertificateChecks, requireClusterNode, requirePair } from "./certificate_checks.ts";
 import { PermissionError } from "../errors.ts";
 import { type ByteStream, nameOf, type ServerAddress, type ServerCheck } from "./platform.ts";
+import {
+  hideTlsChain,
+  keepNetPermission,
+  limitTlsIntake,
+} from "../../platform/deno/workarounds/node_sockets.ts";
 
 /** Error messages in Deno's words, so that people read the same in every runtime. */
 const REASONS: Readonly<Record<string, string>> = {
@@ -71,7 +75,7 @@ export async function connectSocket(
 
 async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
   const { connect } = await import("node:net");
-  return withPermissionKept(connect({ host, port, noDelay: true }));
+  return keepNetPermission(connect({ host, port, noDelay: true }));
 }
 
 async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck): Promise<Socket> {
@@ -93,25 +97,7 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
   });
   hideTlsChain(socket);
   socket.once("connect", () => limitTlsIntake(socket));
-  return withPermissionKept(socket).setNoDelay(true);
-}
-
-/**
- * With `--allow-net=NAME`, Deno 2.9 lets a socket reach the addresses of that name. But it forgets that after the first
- * address, and at the second it throws where nobody can catch it. Deno does not document the handle that is used here,
- * and a test notices if it changes. Other runtimes have no such permission.
- */
-function withPermissionKept(socket: Socket): Socket {
-  const handle = (): { setNetPermToken?(permission: unknown): void } =>
-    Object(Reflect.get(socket, "_handle"));
-  const first = handle();
-  const permit = first.setNetPermToken?.bind(first);
-  if (permit === undefined) return socket;
-  first.setNetPermToken = (permission) => {
-    permit(permission);
-    socket.on("connectionAttempt", () => handle() === first || handle().setNetPermToken?.(permission));
-  };
-  return socket;
+  return keepNetPermission(socket).setNoDelay(true);
 }
 
 class SocketStream implements ByteStream {

@@ -5,7 +5,7 @@
  */
 import { TrackedConnection } from "../../node/net/tracked_connection.ts";
 import { HttpBacklog } from "./backlog.ts";
-import type { ConnectionServer } from "./deno_server.ts";
+import type { ConnectionServer } from "../../platform/deno/workarounds/http_server.ts";
 import { type ClientSocket, Relay } from "./relay.ts";
 
 /** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */

@@ -20,7 +20,7 @@ import {
 } from "../../platform/deno/tls/tls_acceptor.ts";
 import { HttpBacklogs } from "./backlogs.ts";
 import { HttpConnection } from "./connection.ts";
-import { connectionServer } from "./deno_server.ts";
+import { connectionServer } from "../../platform/deno/workarounds/http_server.ts";
 import { Echo } from "./echo.ts";
 import type { ClientLine, Exchange } from "../exchange.ts";
 import { Handshakes } from "./handshakes.ts";

@@ -1,5 +1,11 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { DenoVersionError, requireDenoVersion } from "../../../src/platform/deno/deno_version.ts";
+import {
+  DenoVersionError,
+  OLDEST_DENO,
+  requireDenoVersion,
+  TESTED_DENO,
+  untestedDenoWarning,
+} from "../../../src/platform/deno/deno_version.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 
 Deno.test("a Deno on which nodes fail is refused by its number, and later ones are not", () => {
@@ -28,3 +34,12 @@ testOnProcesses(
     );
   },
 );
+
+Deno.test("only a Deno newer than the tested version gets a warning", () => {
+  for (const version of [OLDEST_DENO, TESTED_DENO, `${TESTED_DENO}+1a2b3c4`]) {
+    assertEquals(untestedDenoWarning(version), undefined);
+  }
+  for (const version of [`${TESTED_DENO}0`, "99.0.0-rc.1"]) {
+    assertEquals(untestedDenoWarning(version)?.includes(version), true);
+  }
+});

@@ -7,6 +7,7 @@ import type { Socket } from "node:net";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { ByteStream, Proof, StreamUser } from "../../../node/platform.ts";
 import { UnreadBytes } from "../../../node/net/receive_buffer.ts";
+import { setTlsReading } from "../workarounds/node_sockets.ts";
 
 /** A longer write is made in parts, so that a slow reader does not count as stalled. */
 const WRITE_BYTES = 256 * 1024;
@@ -75,17 +76,17 @@ export class NetStream implements ByteStream {
 
   #pause(): void {
     this.#socket.pause();
-    tcpUnder(this.#socket)?.readStop();
+    setTlsReading(this.#socket, false);
   }
 
   #resume(): void {
-    tcpUnder(this.#socket)?.readStart();
+    setTlsReading(this.#socket, true);
     this.#socket.resume();
   }
 
   #end(): void {
     this.#isAtEnd = true;
-    tcpUnder(this.#socket)?.readStop(); // Deno would keep all that follows the end of TLS
+    setTlsReading(this.#socket, false); // Deno would keep all that follows the end of TLS
     this.#give();
   }
 
@@ -116,15 +117,6 @@ export class NetStream implements ByteStream {
       this.#user?.taken(bytesLeft);
     });
   };
-}
-
-/**
- * The TCP connection under a socket with TLS; undefined for any other. Deno 2.9 goes on reading from it while the socket
- * is paused, and keeps all that comes: anybody could fill the memory. Deno does not document this handle, and the
- * contract of the platforms notices if it changes.
- */
-function tcpUnder(socket: Socket): { readStart(): void; readStop(): void } | undefined {
-  return Reflect.get(socket, "_handle")?._nativeTcpHandle;
 }
 
 /** The host without the prefix that a socket for both families puts before an IPv4 address. */

@@ -13,19 +13,14 @@
  */
 import type { SecureContext, TLSSocket } from "node:tls";
 import type { Server } from "node:net";
-import {
-  type CertifiedName,
-  genuineCertificate,
-  hideTlsChain,
-  limitTlsIntake,
-  nameInCertificate,
-} from "../../../../packraft/mod.ts";
+import { type CertifiedName, genuineCertificate, nameInCertificate } from "../../../../packraft/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { ByteStream, Proof } from "../../../node/platform.ts";
 import { NO_CERTIFICATE } from "../../../node/net/certificate_policy.ts";
 import { certificatesIn, type Credentials, lastEndMsOf } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
 import { ProvenConnections } from "./authenticated_connections.ts";
+import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { connect, createSecureContext, createServer } = await import("node:tls");

@@ -7,10 +7,10 @@
  * @module
  */
 import type { Server, Socket } from "node:net";
-import { limitTlsIntake } from "../../../../packraft/mod.ts";
 import { builtIn } from "../built_in_modules.ts";
-import { firstByteOf, socketMaker, tlsSocketOver } from "./net_socket.ts";
+import { firstByteOf, socketMaker, tlsSocketOver } from "../workarounds/socket_adoption.ts";
 import { NetStream } from "./net_stream.ts";
+import { limitTlsIntake } from "../workarounds/node_sockets.ts";
 
 /** A certificate and its key, in PEM. */
 export interface ServerCertificate {

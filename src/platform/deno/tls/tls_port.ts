@@ -7,16 +7,16 @@
  */
 import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { limitTlsIntake } from "../../../../packraft/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { AcceptFailure, ByteStream, Proof } from "../../../node/platform.ts";
 import { acceptAll } from "../net/accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "../net/listen.ts";
-import { firstByteOf, socketMaker, tlsSocketOver } from "./net_socket.ts";
+import { firstByteOf, socketMaker, tlsSocketOver } from "../workarounds/socket_adoption.ts";
 import { NetStream } from "./net_stream.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
+import { limitTlsIntake } from "../workarounds/node_sockets.ts";
 
 const HANDSHAKE_BYTE = 0x16;
 /** How long the other side may take for its first byte, and then for the handshake. */

@@ -1,10 +1,11 @@
 /**
- * Deno's server for one connection. Deno does not document it, and a test notices if it changes.
+ * Serves HTTP on an accepted connection with the undocumented `serveHttpOnConnection`. `Deno.serve` accepts
+ * connections itself and cannot limit or close them individually.
  *
  * @module
  */
-import { ListenError } from "../../platform/deno/net/listen.ts";
-import { closeQuietly } from "../../platform/deno/net/socket_stream.ts";
+import { ListenError } from "../net/listen.ts";
+import { closeQuietly } from "../net/socket_stream.ts";
 
 type Handler = (
   request: Request,

@@ -1,10 +1,8 @@
 /**
- * Makes a socket of `node:net` out of a connection that Deno has accepted. Only such a socket can ask for the
- * certificate of a client.
+ * Wraps a connection accepted by Deno in a `node:net` socket, the only kind that can request a client certificate.
  *
- * A server of `node:net` would accept them itself. But in Deno 2.9 it accepts nothing any more after one failure, such
- * as a lack of descriptors, and tells nobody: the node would be deaf until its restart. The handover is a part of Deno
- * that it does not document, and the tests of TLS notice if it changes. Its price is a second descriptor for each connection.
+ * A `node:net` server is not an option: in Deno 2.9 it silently stops accepting after one failure such as EMFILE. This
+ * relies on the undocumented `tcp_wrap` binding and two private symbols, and costs a second file descriptor per connection.
  *
  * @module
  */
@@ -12,6 +10,8 @@ import type { Socket, SocketConstructorOpts } from "node:net";
 import { builtIn } from "../built_in_modules.ts";
 import { ListenError } from "../net/listen.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
+import { TESTED_DENO } from "../deno_version.ts";
+import { getHandle } from "./node_sockets.ts";
 
 interface TcpBinding {
   readonly constants: { readonly SOCKET: number };
@@ -33,13 +33,16 @@ export function socketMaker(): (connection: Deno.TcpConn) => Socket {
     "tcp_wrap",
   );
   if (typeof binding?.TCP?.prototype?.openFromRid !== "function") {
-    throw new ListenError(
-      `Deno ${Deno.version.deno} cannot accept connections with TLS as drafty does: use the one that README.md names`,
-    );
+    throw unsupported("openFromRid");
   }
   return (connection) => {
+    const rid = hiddenIn<number>(connection, "Deno.internal.rid");
+    if (rid === undefined) {
+      closeQuietly(connection);
+      throw unsupported("Deno.internal.rid");
+    }
     const handle = new binding.TCP(binding.constants.SOCKET);
-    if (handle.openFromRid(ridOf(connection)) !== 0) {
+    if (handle.openFromRid(rid) !== 0) {
       handle.close();
       closeQuietly(connection);
       throw Object.assign(new Error("no second descriptor for a connection with TLS"), { code: "EMFILE" });
@@ -64,13 +67,18 @@ export function firstByteOf(socket: Socket): number | undefined {
   return bytes[0];
 }
 
-/** The socket with TLS that a server has put over this one. The server itself shows it only after the handshake. */
+/**
+ * The TLS socket that a server has wrapped around `socket`; the public API exposes it only after the handshake.
+ * Falls back to `socket` itself, for which `limitTlsIntake` emits a warning.
+ */
 export function tlsSocketOver(socket: Socket): Socket {
-  return hiddenIn(Object(Reflect.get(socket, "_handle")), "ownerSymbol") ?? socket;
+  return hiddenIn(getHandle(socket), "ownerSymbol") ?? socket;
 }
 
-function ridOf(connection: Deno.TcpConn): number {
-  return hiddenIn(connection, "Deno.internal.rid") ?? -1;
+function unsupported(internal: string): ListenError {
+  return new ListenError(
+    `cannot accept TLS connections: Deno ${Deno.version.deno} lacks the internal ${internal}; use Deno ${TESTED_DENO}`,
+  );
 }
 
 function hiddenIn<Value>(holder: object, name: string): Value | undefined {

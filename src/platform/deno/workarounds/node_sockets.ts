@@ -1,0 +1,112 @@
+/**
+ * Workarounds for bugs in Deno's `node:net` and `node:tls`. They rely on undocumented socket internals and emit a
+ * process warning if those are missing.
+ *
+ * The client library ships this file, so it must run on Node and Bun and import nothing at run time.
+ *
+ * @module
+ */
+import type { Socket } from "node:net";
+
+/** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
+const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
+
+interface SocketHandle {
+  readonly _nativeTcpHandle?: { readStart?(): void; readStop?(): void };
+  /** Receives ciphertext from the network. */
+  receive?(bytes: Uint8Array): unknown;
+  /** Total plaintext bytes so far. */
+  getBytesRead?(): number;
+  setNetPermToken?(token: unknown): void;
+}
+
+const warned = new Set<string>();
+
+export function getHandle(socket: Socket): SocketHandle {
+  return Reflect.get(socket, "_handle") ?? {};
+}
+
+/** Warns once per internal. Other runtimes need no workaround, and a destroyed socket has no handle. */
+function warnMissing(socket: Socket, internal: string, consequence: string): void {
+  if (!("Deno" in globalThis) || socket.destroyed || warned.has(internal)) return;
+  warned.add(internal);
+  Reflect.get(globalThis, "process").emitWarning(
+    `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use the version in drafty's README`,
+    { code: "DRAFTY_DENO_INTERNALS" },
+  );
+}
+
+/**
+ * Makes a TLS socket expose only the peer's leaf certificate. Chain verification is unaffected.
+ *
+ * Deno 2.9 parses the whole chain after the handshake and throws an uncatchable error on a malformed certificate, so
+ * any server could crash the process that connects to it.
+ */
+export function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
+  const getCertificate = socket.getPeerCertificate.bind(socket);
+  // Passing `false` would make Bun 1.2 return a certificate that cannot be verified.
+  socket.getPeerCertificate = () => getCertificate();
+}
+
+/**
+ * Destroys a connected TLS socket that receives too much ciphertext without producing plaintext.
+ *
+ * Once an incomplete handshake message fills its record buffer, Deno 2.9 silently buffers all further input.
+ */
+export function limitTlsIntake(socket: Socket): void {
+  if (!("Deno" in globalThis)) return;
+  const handle = getHandle(socket);
+  const receive = handle.receive?.bind(handle);
+  const getBytesRead = handle.getBytesRead?.bind(handle);
+  if (!handle._nativeTcpHandle || !receive || !getBytesRead) {
+    return warnMissing(socket, "TLS receive hook", "TLS handshake buffering is unlimited");
+  }
+  let withoutData = 0;
+  handle.receive = (bytes) => {
+    const before = getBytesRead();
+    const result = receive(bytes);
+    withoutData = getBytesRead() > before ? 0 : withoutData + bytes.length;
+    if (withoutData > MAX_BYTES_WITHOUT_DATA) {
+      const message = `it sent ${withoutData} bytes of TLS without any data, and the limit is ` +
+        `${MAX_BYTES_WITHOUT_DATA}; find out who is at that address`;
+      socket.destroy(Object.assign(new Error(message), { code: "EPROTO" }));
+    }
+    return result;
+  };
+}
+
+/**
+ * Starts or stops reading from the TCP connection under a TLS socket. Does nothing for a plaintext socket.
+ *
+ * Deno 2.9 keeps reading and buffering while a TLS socket is paused, which defeats backpressure.
+ */
+export function setTlsReading(socket: Socket, reading: boolean): void {
+  if (!("encrypted" in socket)) return;
+  const tcp = getHandle(socket)._nativeTcpHandle;
+  if (!tcp?.readStart || !tcp.readStop) {
+    warnMissing(socket, "_nativeTcpHandle", "TLS connections have no backpressure");
+  } else if (reading) tcp.readStart();
+  else tcp.readStop();
+}
+
+/**
+ * Carries a connecting socket's network permission over to each address it tries.
+ *
+ * With `--allow-net=HOST`, Deno 2.9 permits only the host's first address and throws an uncatchable error on the second.
+ */
+export function keepNetPermission(socket: Socket): Socket {
+  const first = getHandle(socket);
+  const setToken = first.setNetPermToken?.bind(first);
+  if (setToken === undefined) {
+    warnMissing(socket, "setNetPermToken", "--allow-net=HOST may cover only the host's first address");
+    return socket;
+  }
+  first.setNetPermToken = (token) => {
+    setToken(token);
+    socket.on("connectionAttempt", () => {
+      const handle = getHandle(socket);
+      if (handle !== first) handle.setNetPermToken?.(token);
+    });
+  };
+  return socket;
+}
