@@ -1,5 +1,5 @@
-# Alerts for a cluster of drafty. Each says what is wrong and what to do; docs/operations.md says more.
-# "page" is for what needs somebody now, "ticket" for what can wait until morning.
+# Prometheus alerting rules for drafty. See docs/operations.md.
+# Severity "page" needs immediate attention; "ticket" can wait for working hours.
 groups:
   - name: drafty
     rules:
@@ -8,92 +8,92 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} does not answer. The others serve on while they are a majority."
-          action: "Start the node, and look at the last lines of its log."
+          summary: "{{ $labels.instance }} is down. The cluster stays available while it has a quorum."
+          action: "Check the end of the node's log and restart it."
 
       - alert: DraftyClusterDown
-        # Then no node is left to say that it knows no leader.
+        # DraftyNoLeader cannot fire when every node is down.
         expr: max(up{job="drafty"}) == 0
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "No node answers. Unless only Prometheus is cut off, nothing is served."
-          action: "drafty explain says why each does not. Start them with their own directories."
+          summary: "Prometheus cannot reach any node."
+          action: "Run drafty explain. Restart stopped nodes with their existing data directories."
 
       - alert: DraftyNoLeader
-        expr: drafty_leader == 0
+        expr: drafty_leader_id == 0
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader. If all say so, no write is served."
-          action: "drafty explain says what is missing: most often, nodes that do not run or cannot reach each other."
+          summary: "{{ $labels.instance }} has no leader. If every node reports this, writes are unavailable."
+          action: "Run drafty explain. The usual causes are stopped nodes and network partitions."
 
-      - alert: DraftyUnsteadyLeader
+      - alert: DraftyFrequentElections
         expr: changes(drafty_term[10m]) > 3
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} saw {{ $value }} elections in ten minutes. Clients wait during each."
-          action: "Look for a slow disk, a busy machine or a bad network; else raise election_timeout_ms."
+          summary: "{{ $labels.instance }} saw {{ $value }} elections in ten minutes."
+          action: "Check disk latency, CPU load and the network. If they are healthy, raise election_timeout_ms."
 
-      - alert: DraftyFollowerSilent
-        expr: drafty_follower_silence_seconds > 10
+      - alert: DraftyFollowerUnreachable
+        expr: drafty_follower_last_contact_seconds > 10
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "The leader does not hear from node {{ $labels.follower }}."
-          action: "drafty explain --node {{ $labels.follower }} says where it was looked for, and what came of it."
+          summary: "The leader has lost contact with node {{ $labels.follower }}."
+          action: "Run drafty explain --node {{ $labels.follower }} to see its address and the connection error."
 
       - alert: DraftyDiskFull
         expr: drafty_disk_full == 1
         labels: { severity: page }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full: it takes no writes."
-          action: "Make room as the log of the node says: it may be a ulimit. Nothing is lost, and writes go on by themselves."
+          summary: "{{ $labels.instance }} is rejecting writes because its disk is full."
+          action: "Free disk space, or raise the ulimit named in the node's log. Writes resume automatically."
 
-      - alert: DraftyDiskFillsUp
-        # A snapshot needs as much as all the data, and the log may grow by as much before there is one.
+      - alert: DraftyDiskSpaceLow
+        # A snapshot is as large as the data, and the log can grow by the same amount before compaction.
         expr: drafty_disk_free_bytes > 0 and drafty_disk_free_bytes < 2 * drafty_data_bytes + 1e9
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its disk, too little for a snapshot."
-          action: "Make room before writes are refused."
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space, which may not fit a snapshot."
+          action: "Free disk space before writes are rejected."
 
       - alert: DraftySlowDisk
-        expr: histogram_quantile(0.9, rate(drafty_sync_duration_seconds_bucket[5m])) > 0.1
+        expr: histogram_quantile(0.9, rate(drafty_wal_fsync_duration_seconds_bucket[5m])) > 0.1
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "One in ten syncs of {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}."
-          action: "Each write waits for a majority of disks. See what else uses this one."
+          summary: "p90 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          action: "Check for other workloads on this disk. Every write waits for fsync on a quorum."
 
       - alert: DraftySlowWrites
         expr: histogram_quantile(0.9, rate(drafty_request_duration_seconds_bucket{kind="write"}[5m])) > 0.5
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "One in ten writes at {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}."
-          action: "The dashboard shows where the time goes: waiting for a batch, the disk, or a majority."
+          summary: "p90 write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          action: "See the write latency breakdown on the Grafana dashboard."
 
-      - alert: DraftyHeldUp
-        expr: histogram_quantile(0.9, rate(drafty_turn_duration_seconds_bucket[5m])) > 0.1
+      - alert: DraftyEventLoopStalled
+        expr: histogram_quantile(0.9, rate(drafty_event_loop_iteration_duration_seconds_bucket[5m])) > 0.1
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} hears nobody for {{ $value | humanizeDuration }} at a time."
-          action: "Its log names what holds it up. At an election timeout it would lose its leadership."
+          summary: "p90 event loop iteration time on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          action: "Check the node's log for the cause. A leader that stalls for an election timeout loses leadership."
 
-      - alert: DraftyRefusesRequests
-        expr: sum by (instance, code) (rate(drafty_requests_refused_total{code=~"busy|no_space"}[5m])) > 0
+      - alert: DraftyRequestsRejected
+        expr: sum by (instance, code) (rate(drafty_requests_failed_total{code=~"busy|no_space"}[5m])) > 0
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} refuses requests: {{ $labels.code }}."
-          action: "busy: more is asked than it can do. no_space: its disk is full."
+          summary: "{{ $labels.instance }} is rejecting requests with {{ $labels.code }}."
+          action: "For busy, reduce the load. For no_space, free disk space."
 
-      - alert: DraftyCertificateEnds
-        expr: drafty_certificate_end_timestamp_seconds - time() < 14 * 86400
+      - alert: DraftyCertificateExpiring
+        expr: drafty_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         labels: { severity: ticket }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          action: "Make a new one with drafty cert, and put it in place: the node takes it while it runs. If it is the authority that ends (drafty cert show), replace that first."
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          action: "Issue a new certificate with drafty cert; the node reloads it without a restart. If the CA is expiring (drafty cert show), rotate it first."

@@ -38,7 +38,7 @@ export interface Exchange {
 /** Counts long answers until they have left, because a client need not take them. */
 export interface AnswerCounter {
   /**
-   * An answer that counts in `http_answers` until it has left, if it is long. While there is no room it waits, and is
+   * An answer that counts in `http_responses` until it has left, if it is long. While there is no room it waits, and is
    * then made again. Rejects with a `Refusal` if no room comes.
    */
   countedAnswer(

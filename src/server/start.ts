@@ -130,8 +130,8 @@ async function tlsDoorOf({ config, node }: NodeOptions, tell: Log) {
 
 function certificateEnd(endsMs: number): Family {
   return gauge(
-    "drafty_certificate_end_timestamp_seconds",
-    "When the certificate of the node ends, or its authority, in seconds since 1970.",
+    "drafty_certificate_expiration_timestamp_seconds",
+    "Unix time at which the node's certificate or its CA expires, whichever is earlier.",
     endsMs / 1_000,
   );
 }

@@ -136,10 +136,10 @@ testOnProcesses("a follower that is gone is a ticket; when a majority is, somebo
   const { leader } = await cluster.client.ping();
   const [follower = 0, other = 0] = [1, 2, 3].filter((node) => node !== leader);
   await cluster.stop(follower);
-  await cluster.scrapeWhen(/^drafty_follower_silence_seconds\{.*\} (0\.[6-9]|[1-9])/m);
-  await assertAlerts(cluster.scrapes, "DraftyFollowerSilent", "DraftyNodeDown");
+  await cluster.scrapeWhen(/^drafty_follower_last_contact_seconds\{.*\} (0\.[6-9]|[1-9])/m);
+  await assertAlerts(cluster.scrapes, "DraftyFollowerUnreachable", "DraftyNodeDown");
   await cluster.stop(other);
-  await cluster.scrapeWhen(/^drafty_leader 0$/m);
+  await cluster.scrapeWhen(/^drafty_leader_id 0$/m);
   await assertAlerts(cluster.scrapes, "DraftyNoLeader", "DraftyNodeDown");
 }, problem);
 
@@ -161,7 +161,7 @@ testOnProcesses("a leader that changes again and again", async () => {
     await cluster.client.put("colour", `${i}`);
     await cluster.scrape();
   }
-  await assertAlerts(cluster.scrapes, "DraftyUnsteadyLeader");
+  await assertAlerts(cluster.scrapes, "DraftyFrequentElections");
 }, problem);
 
 testOnProcesses("a disk that is slow holds up the node and its writes", async () => {
@@ -172,7 +172,7 @@ testOnProcesses("a disk that is slow holds up the node and its writes", async ()
     await cluster.client.put("colour", "blue");
   });
   await cluster.scrape();
-  await assertAlerts(cluster.scrapes, "DraftyHeldUp", "DraftySlowDisk", "DraftySlowWrites");
+  await assertAlerts(cluster.scrapes, "DraftyEventLoopStalled", "DraftySlowDisk", "DraftySlowWrites");
 }, problem);
 
 testOnProcesses("a disk that is full, and one that soon will be", async () => {
@@ -189,20 +189,20 @@ testOnProcesses("a disk that is full, and one that soon will be", async () => {
       await cluster.scrape();
     }
   });
-  await assertAlerts(cluster.scrapes, "DraftyDiskFull", "DraftyRefusesRequests");
+  await assertAlerts(cluster.scrapes, "DraftyDiskFull", "DraftyRequestsRejected");
   // No test can fill the disk of this machine, but it can say that it is nearly full.
   const nearlyFull = cluster.scrapes.slice(0, 1).map((scrape) =>
     new Map(
       [...scrape].map(([node, text]) => [node, text?.replace(/^(drafty_disk_free_bytes) .*/m, "$1 5e8")]),
     )
   );
-  await assertAlerts(nearlyFull, "DraftyDiskFillsUp");
+  await assertAlerts(nearlyFull, "DraftyDiskSpaceLow");
 }, problem);
 
 testOnProcesses("a certificate that ends in ten days", async () => {
   await using cluster = await WatchedCluster.begin(1);
-  const ending = (text: string) => `${text}drafty_certificate_end_timestamp_seconds ${10 * 86_400}\n`;
-  await assertAlerts(changed(cluster.scrapes[0], ending), "DraftyCertificateEnds"); // promtool's clock begins at 0
+  const ending = (text: string) => `${text}drafty_certificate_expiration_timestamp_seconds ${10 * 86_400}\n`;
+  await assertAlerts(changed(cluster.scrapes[0], ending), "DraftyCertificateExpiring"); // promtool's clock begins at 0
 }, problem);
 
 testOnProcesses("there is no alert that has not fired here", async () => {

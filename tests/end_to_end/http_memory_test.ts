@@ -31,21 +31,21 @@ async function withDatabase(use: (kv: Deno.Kv, node: NodeProcess) => Promise<voi
 /** A figure of `/metrics` for a share of memory. */
 async function figureOf(
   { address }: NodeProcess,
-  name: "bytes" | "limit_bytes",
+  name: "used_bytes" | "limit_bytes",
   share: string,
 ): Promise<number> {
   const text = await (await fetch(`http://127.0.0.1:${address.httpPort}/metrics`)).text();
   return Number(
-    new RegExp(`^drafty_memory_share_${name}\\{share="${share}"\\} (\\d+)$`, "m").exec(text)?.[1],
+    new RegExp(`^drafty_memory_pool_${name}\\{pool="${share}"\\} (\\d+)$`, "m").exec(text)?.[1],
   );
 }
 
 function untilNothingCounts(
   node: NodeProcess,
-  shares = ["http_answers", "http_requests", "http_watches", "http_frames"],
+  shares = ["http_responses", "http_requests", "http_watches", "http_frames"],
 ): Promise<unknown> {
   return eventually("shares that are empty", PATIENCE_MS, async () => {
-    const figures = await Promise.all(shares.map((share) => figureOf(node, "bytes", share)));
+    const figures = await Promise.all(shares.map((share) => figureOf(node, "used_bytes", share)));
     return figures.every((bytes) => bytes === 0);
   });
 }
@@ -69,8 +69,8 @@ testOnProcesses("a watch of long values gets each frame whole", async () => {
     assertEquals(await next(), keys.map(valueOf));
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(valueOf)]);
-    await untilNothingCounts(node, ["http_answers", "http_requests", "http_frames"]);
-    assertEquals(await figureOf(node, "bytes", "http_watches"), 64 * 1024);
+    await untilNothingCounts(node, ["http_responses", "http_requests", "http_frames"]);
+    assertEquals(await figureOf(node, "used_bytes", "http_watches"), 64 * 1024);
     await frames.cancel();
     await untilNothingCounts(node);
   });
@@ -84,14 +84,14 @@ const UNREAD: Readonly<Record<string, (number: number) => DeafRequest>> = {
 for (const [what, request] of Object.entries(UNREAD)) {
   testOnProcesses(`${what} that nobody reads stay within their share, and give it back`, async () => {
     await withDatabase(async (kv, node) => {
-      const limitBytes = await figureOf(node, "limit_bytes", "http_answers");
+      const limitBytes = await figureOf(node, "limit_bytes", "http_responses");
       {
         using deaf = await DeafClients.at(node.address.httpPort ?? 0);
         for (let count = 0; count < 8; count++) {
           await deaf.connect(Array.from({ length: 16 }, (_, at) => request(16 * count + at)));
         }
         await eventually("a connection that is closed", PATIENCE_MS, async () => {
-          assertLessOrEqual(await figureOf(node, "bytes", "http_answers"), limitBytes);
+          assertLessOrEqual(await figureOf(node, "used_bytes", "http_responses"), limitBytes);
           return node.countLogged(/closed, took nothing of an answer for 5 s while others waited/) > 0;
         });
         await kv.set(["short"], 1);
@@ -114,7 +114,7 @@ testOnProcesses(
           await deaf.connect(Array(190).fill(watchOf(["k0"])));
         }
         await eventually("a room that is full", PATIENCE_MS, async () => {
-          return await figureOf(node, "bytes", "http_frames") > limitBytes - frameBytes;
+          return await figureOf(node, "used_bytes", "http_frames") > limitBytes - frameBytes;
         });
         const watches = KEYS.slice(0, 10).map((key) => kv.watch([[key]]).getReader());
         const values = await Promise.all(
@@ -123,7 +123,7 @@ testOnProcesses(
         assertEquals(values, KEYS.slice(0, 10).map(valueOf));
         await Promise.all(watches.map((frames) => frames.cancel()));
         const mostBytes = limitBytes + (connections + 1) * 2 * frameBytes;
-        assertLessOrEqual(await figureOf(node, "bytes", "http_frames"), mostBytes);
+        assertLessOrEqual(await figureOf(node, "used_bytes", "http_frames"), mostBytes);
         await eventually("a connection that is closed", PATIENCE_MS, () => {
           return node.countLogged(/closed, has left \d+ B of its watches unread/) > 0;
         });

@@ -49,10 +49,15 @@ export class DatabaseMetrics {
     return [
       histogram(
         "drafty_http_request_duration_seconds",
-        "From a request for Deno KV to the beginning of its answer.",
+        "KV Connect request latency, up to the start of the response.",
         this.#durations,
       ),
-      tally("drafty_http_responses_total", "Answers to clients of Deno KV.", "status", this.#statuses),
+      tally(
+        "drafty_http_responses_total",
+        "KV Connect responses by HTTP status code.",
+        "code",
+        this.#statuses,
+      ),
     ];
   }
 }
@@ -103,8 +108,16 @@ async function familiesOfProcess(): Promise<Family[]> {
   const { default: process } = await import("node:process");
   const { user, system } = process.cpuUsage();
   return [
-    counter("process_cpu_seconds_total", "Processor time of the process.", (user + system) / 1_000_000),
-    gauge("process_resident_memory_bytes", "Memory of the process.", Deno.memoryUsage().rss),
-    gauge("process_start_time_seconds", "When the process started.", performance.timeOrigin / 1_000),
+    counter(
+      "process_cpu_seconds_total",
+      "Total user and system CPU time in seconds.",
+      (user + system) / 1_000_000,
+    ),
+    gauge("process_resident_memory_bytes", "Resident memory size in bytes.", Deno.memoryUsage().rss),
+    gauge(
+      "process_start_time_seconds",
+      "Start time of the process since the Unix epoch in seconds.",
+      performance.timeOrigin / 1_000,
+    ),
   ];
 }

@@ -108,7 +108,7 @@ export class KvConnectGateway implements Databases, AnswerCounter {
     const { httpRequestBytes, httpAnswerBytes } = this.#options.shares;
     return [
       { share: "http_requests", bytes: this.#bodies.bytes, limitBytes: httpRequestBytes },
-      { share: "http_answers", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
+      { share: "http_responses", bytes: this.#answers.bytes, limitBytes: httpAnswerBytes },
       {
         share: "http_watches",
         bytes: this.#watches.used * WATCH_BYTES,

@@ -28,7 +28,7 @@ export class HttpBacklogs {
   constructor(roomBytes: number, close: Close) {
     this.#roomBytes = roomBytes;
     const why = "too many frames that no request needs have come, and most on this one (limits.memory_bytes)";
-    this.#surplus = new StrangerBytes((most) => close("crowded", most, why), roomBytes * SURPLUS_PART);
+    this.#surplus = new StrangerBytes((most) => close("capacity", most, why), roomBytes * SURPLUS_PART);
   }
 
   get memory(): ShareReport {

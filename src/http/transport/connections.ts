@@ -61,7 +61,7 @@ export class HttpConnections {
   #tls: TlsAcceptor | undefined;
   readonly #table: ConnectionTable<HttpConnection>;
   readonly #handshakes: Handshakes;
-  readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("crowded", connection, why));
+  readonly #strangers = new Strangers((connection, why) => this.#table.closeAs("capacity", connection, why));
   readonly #backlogs: HttpBacklogs;
   #count = 0;
 

@@ -214,8 +214,8 @@ export class ClientListener {
     return [
       { share: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
       { share: "requests", bytes: this.#pending.used, limitBytes: requestBytes },
-      { share: "answers", bytes: this.#writing.unread.used, limitBytes: answerBytes },
-      { share: "old_data", bytes: estimateOf(machine, "surplusBytes"), limitBytes: oldDataBytes },
+      { share: "responses", bytes: this.#writing.unread.used, limitBytes: answerBytes },
+      { share: "read_views", bytes: estimateOf(machine, "surplusBytes"), limitBytes: oldDataBytes },
     ];
   }
 

@@ -40,7 +40,7 @@ export interface ConnectionTableOptions<Connection = TrackedConnection> {
 /** Why a table closes connections. `docs/security.md` lists the limits behind them. */
 export type CloseKind =
   /** Too many connections in all, from one address, or new ones; or too much of incomplete frames. */
-  | "crowded"
+  | "capacity"
   /** Nothing was sent for too long. */
   | "idle"
   /** The rest of a frame did not come. */
@@ -91,7 +91,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   /** How many connections each address has. */
   readonly #perAddress = new Map<string, number>();
   #acceptedCount = 0;
-  readonly #closedCounts: Record<CloseKind, number> = { crowded: 0, idle: 0, incomplete: 0, stalled: 0 };
+  readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
   #cancelSweep: (() => void) | undefined;
   #isClosed = false;
   #incompleteBytes = 0;
@@ -137,19 +137,19 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     if (count > maxPerAddress) {
       const detail =
         `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
-      return this.#close(this.#quietestOf(address) ?? connection, "crowded", detail, reject);
+      return this.#close(this.#quietestOf(address) ?? connection, "capacity", detail, reject);
     }
     if (this.#new.size > maxNew) {
       const oldest = this.#new.values().find((other) => !other.isOwedAnAnswer()) ?? connection;
       const detail = `more than ${maxNew} connections that had sent nothing whole (limits.new_connections)`;
-      return this.#close(oldest, "crowded", detail, reject);
+      return this.#close(oldest, "capacity", detail, reject);
     }
     if (this.#connections.size <= this.#maxConnections) return;
     const [most] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
     const ofAll = this.#quietestOf(undefined) ?? connection;
     const quietest = ofAll.isStranger() ? ofAll : this.#quietestOf(most) ?? ofAll;
     const detail = `more than ${this.#maxConnections} connections (limits.${setting})`;
-    this.#close(quietest, "crowded", detail, reject);
+    this.#close(quietest, "capacity", detail, reject);
   }
 
   /** Of the connections from an address, or of all, the one that matters least and waits for nothing. */
@@ -179,7 +179,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const rankOf = (connection: Connection) => Number(connection.hasSpoken && !connection.isStranger());
     idle.sort((a, b) => rankOf(a) - rankOf(b) || a.heardMs - b.heardMs);
     for (const connection of idle.slice(0, HELD_BACK)) {
-      this.#close(connection, "crowded", "the system gives no more descriptors (ulimit -n)");
+      this.#close(connection, "capacity", "the system gives no more descriptors (ulimit -n)");
     }
   }
 
@@ -203,7 +203,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       const oldest = [...this.#connections].reduce((a, b) => sinceMs(b) < sinceMs(a) ? b : a);
       this.#close(
         oldest,
-        "crowded",
+        "capacity",
         `incomplete frames of more than ${maxIncompleteBytes} B wait (limits.memory_bytes)`,
       );
     }

@@ -100,30 +100,30 @@ function familiesOfNode({ clusterId, hostFacts, replica }: NodeInside, report: R
   const { itemCount } = replica.store.machine;
   return [
     {
-      ...gauge("drafty_info", "Always 1; the labels say which node of which cluster this is.", 1),
+      ...gauge("drafty_info", "Node and cluster identity, as labels. Always 1.", 1),
       samples: [{ labels: info, value: 1 }],
     },
-    gauge("drafty_uptime_seconds", "How long the node has run.", uptimeMs / 1_000),
+    gauge("drafty_uptime_seconds", "Time since the node started.", uptimeMs / 1_000),
     {
-      ...gauge("drafty_role", "1 for the role that the node has, 0 for all others.", 0),
+      ...gauge("drafty_role", "1 for the node's current Raft role, 0 for the others.", 0),
       samples: ROLES.map((role) => ({
         labels: { role: snakeCase(role) },
         value: role === report.role ? 1 : 0,
       })),
     },
-    gauge("drafty_term", "The term that the node is in.", report.term),
-    gauge("drafty_leader", "The id of the leader that the node knows; 0 if it knows none.", report.leader),
+    gauge("drafty_term", "Current Raft term.", report.term),
+    gauge("drafty_leader_id", "Node id of the current leader, or 0 if unknown.", report.leader),
     gauge(
-      "drafty_leader_silence_seconds",
-      "How long ago a follower heard from its leader.",
+      "drafty_leader_last_contact_seconds",
+      "Time since this follower last received a message from the leader.",
       report.leaderSilentMs / 1_000,
     ),
-    ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Keys in the store.", itemCount)]),
-    gauge("drafty_data_bytes", "Size of all keys and values.", replica.store.approximateBytes),
-    gauge("drafty_disk_free_bytes", "Free space on the disk of the data directory.", freeBytes),
+    ...(itemCount === undefined ? [] : [gauge("drafty_keys", "Number of keys in the store.", itemCount)]),
+    gauge("drafty_data_bytes", "Approximate size of all keys and values.", replica.store.approximateBytes),
+    gauge("drafty_disk_free_bytes", "Free space on the data directory's file system.", freeBytes),
     gauge(
       "drafty_disk_full",
-      "1 while nothing can be written, as on a full disk.",
+      "1 if writes are blocked by a full disk or a resource limit, otherwise 0.",
       report.writeObstacle === "none" ? 0 : 1,
     ),
   ];
@@ -134,22 +134,26 @@ function familiesOfLog({ replica, logBytes }: NodeInside, report: Report): Famil
   const ofFollowers = (value: (follower: Report["followers"][number]) => number) =>
     followers.map((follower) => ({ labels: { follower: follower.id }, value: value(follower) }));
   return [
-    gauge("drafty_log_last_index", "The last entry of the node's log.", lastLogIndex),
-    gauge("drafty_log_durable_index", "The last entry that is on the node's disk.", durableIndex),
-    gauge("drafty_log_commit_index", "The last entry that the node knows to be committed.", commitIndex),
-    gauge("drafty_log_applied_index", "The last entry that is in the node's state.", lastApplied),
-    gauge("drafty_log_bytes", "Size of the log that a restart would read.", logBytes()),
+    gauge("drafty_log_last_index", "Index of the last log entry.", lastLogIndex),
+    gauge("drafty_log_durable_index", "Index of the last log entry persisted to disk.", durableIndex),
+    gauge("drafty_log_commit_index", "Highest log index known to be committed.", commitIndex),
+    gauge("drafty_log_applied_index", "Highest log index applied to the state machine.", lastApplied),
+    gauge("drafty_log_bytes", "Size of the write-ahead log that a restart would replay.", logBytes()),
     gauge(
       "drafty_snapshot_index",
-      "The last entry that is in the newest snapshot.",
+      "Last log index included in the latest snapshot.",
       replica.view().snapshot.index,
     ),
     {
-      ...gauge("drafty_follower_lag_entries", "Entries that a follower lacks, as its leader knows.", 0),
+      ...gauge("drafty_follower_lag_entries", "Replication lag per follower. Leader only.", 0),
       samples: ofFollowers(({ matchIndex }) => Math.max(0, lastLogIndex - matchIndex)),
     },
     {
-      ...gauge("drafty_follower_silence_seconds", "How long ago a leader heard from a follower.", 0),
+      ...gauge(
+        "drafty_follower_last_contact_seconds",
+        "Time since the last message from each follower. Leader only.",
+        0,
+      ),
       samples: ofFollowers(({ silentMs }) => silentMs / 1_000),
     },
   ];
@@ -158,20 +162,25 @@ function familiesOfLog({ replica, logBytes }: NodeInside, report: Report): Famil
 function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: NodeMetrics): Family[] {
   const { read, write, other } = metrics.answers;
   return [
-    gauge("drafty_waiting_writes", "Writes that wait to be committed and applied.", report.waitingWrites),
     gauge(
-      "drafty_waiting_reads",
-      "Reads that wait for the leader or for entries.",
+      "drafty_pending_writes",
+      "Number of writes waiting to be committed and applied.",
+      report.waitingWrites,
+    ),
+    gauge(
+      "drafty_pending_reads",
+      "Number of reads waiting for a read index to be confirmed or applied.",
       report.readsUnconfirmed + report.readsUnapplied,
     ),
     gauge(
-      "drafty_oldest_write_age_seconds",
-      "How long the oldest waiting write has been in the log.",
+      "drafty_oldest_pending_write_age_seconds",
+      "Time since the oldest pending write was appended to the log.",
       report.oldestWriteMs / 1_000,
     ),
     {
       name: "drafty_request_duration_seconds",
-      help: "From a client's request to its answer. The first of those that arrive together stands for all.",
+      help:
+        "Client request latency. Requests that arrive together are recorded with the latency of the first.",
       type: "histogram",
       samples: [
         { labels: { kind: "read" }, histogram: read },
@@ -180,21 +189,29 @@ function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: 
       ],
     },
     histogram(
-      "drafty_queue_duration_seconds",
-      "How long writes wait for a batch of theirs; 0 if they leave at once.",
+      "drafty_proposal_queue_duration_seconds",
+      "Time that writes spend queued before they are proposed.",
       metrics.queue,
     ),
     histogram(
       "drafty_commit_duration_seconds",
-      "From a leader's log to a majority of disks.",
+      "Latency from appending an entry on the leader to committing it.",
       metrics.commits,
     ),
-    histogram("drafty_sync_duration_seconds", "What the disk takes for a sync of the log.", metrics.syncs),
-    histogram("drafty_apply_duration_seconds", "To apply a batch of committed entries.", metrics.applies),
-    histogram("drafty_turn_duration_seconds", "How long a turn lasts; the node hears nobody.", metrics.turns),
+    histogram("drafty_wal_fsync_duration_seconds", "Latency of write-ahead log fsync calls.", metrics.syncs),
+    histogram(
+      "drafty_apply_duration_seconds",
+      "Time to apply a batch of committed entries.",
+      metrics.applies,
+    ),
+    histogram(
+      "drafty_event_loop_iteration_duration_seconds",
+      "Duration of event loop iterations.",
+      metrics.turns,
+    ),
     counter(
-      "drafty_long_turns_total",
-      "Turns and other steps that held the node up for over 10 ms.",
+      "drafty_event_loop_stalls_total",
+      "Number of times the event loop was blocked for more than 10 ms.",
       longTurnCount(),
     ),
   ];
@@ -203,26 +220,41 @@ function familiesOfWork({ longTurnCount }: NodeInside, report: Report, metrics: 
 function familiesOfEvents({ replica, refusalsAtDoor }: NodeInside, metrics: NodeMetrics): Family[] {
   const repeated = replica.store.repeatedWriteCount;
   return [
-    tally("drafty_elections_total", "Elections that this node began.", "reason", metrics.elections),
+    tally("drafty_elections_total", "Elections started by this node.", "reason", metrics.elections),
     counter(
       "drafty_leader_changes_total",
-      "How often a leader was found, this node included.",
+      "Leader changes seen by this node.",
       metrics.leaderChanges,
     ),
-    tally("drafty_votes_refused_total", "Votes that this node refused.", "reason", metrics.votesRefused),
-    tally("drafty_entries_rejected_total", "Appends that did not fit.", "reason", metrics.entriesRejected),
     tally(
-      "drafty_requests_refused_total",
-      "Requests answered with an error.",
+      "drafty_votes_rejected_total",
+      "Vote requests rejected by this node.",
+      "reason",
+      metrics.votesRefused,
+    ),
+    tally(
+      "drafty_append_entries_rejected_total",
+      "AppendEntries requests rejected by this node.",
+      "reason",
+      metrics.entriesRejected,
+    ),
+    tally(
+      "drafty_requests_failed_total",
+      "Client requests that returned an error.",
       "code",
       [...metrics.requestsRefused, ...refusalsAtDoor],
     ),
     counter(
-      "drafty_repeated_writes_total",
-      "Writes that clients sent again, though they were done.",
+      "drafty_deduplicated_writes_total",
+      "Retried writes that had already been applied.",
       repeated,
     ),
-    tally("drafty_snapshots_total", "What became of snapshots.", "event", metrics.snapshots),
+    tally(
+      "drafty_snapshot_events_total",
+      "Snapshots created, sent, installed, rejected or failed.",
+      "event",
+      metrics.snapshots,
+    ),
   ];
 }
 
@@ -232,21 +264,21 @@ function familiesOfConnections(inside: NodeInside): Family[] {
     [type.replace(/Request$/, ""), count] as [string, number]
   );
   return [
-    tally("drafty_requests_total", "Requests of clients.", "type", requests),
-    tally("drafty_messages_sent_total", "Messages to other nodes.", "type", withHeartbeats(sentCounts)),
+    tally("drafty_requests_total", "Client requests received.", "type", requests),
+    tally("drafty_peer_messages_sent_total", "Messages sent to peers.", "type", withHeartbeats(sentCounts)),
     tally(
-      "drafty_messages_received_total",
-      "Messages from other nodes.",
+      "drafty_peer_messages_received_total",
+      "Messages received from peers.",
       "type",
       withHeartbeats(receivedCounts),
     ),
     counter(
-      "drafty_messages_lost_total",
-      "Messages to other nodes that may not have arrived.",
+      "drafty_peer_send_failures_total",
+      "Messages to peers that may not have been delivered.",
       inside.lostMessageCount(),
     ),
     {
-      ...gauge("drafty_peer_queue_bytes", "Messages that wait to be sent to another node.", 0),
+      ...gauge("drafty_peer_queue_bytes", "Size of the send queue for each peer.", 0),
       samples: links().map(({ node, bytes }) => ({ labels: { peer: node }, value: bytes })),
     },
   ];
@@ -256,15 +288,15 @@ function familiesOfConnections(inside: NodeInside): Family[] {
 export function familiesOfTraffic(traffic: Readonly<Record<string, readonly Traffic[]>>): Family[] {
   const samples = (bytesOf: (traffic: Traffic) => number) =>
     Object.entries(traffic).map(([port, all]) => (
-      { labels: { port }, value: all.reduce((sum, each) => sum + bytesOf(each), 0) }
+      { labels: { listener: port }, value: all.reduce((sum, each) => sum + bytesOf(each), 0) }
     ));
   return [
     {
-      ...counter("drafty_network_received_bytes_total", "Bytes received, by port.", 0),
+      ...counter("drafty_network_received_bytes_total", "Bytes received from peers and clients.", 0),
       samples: samples(({ receivedBytes }) => receivedBytes),
     },
     {
-      ...counter("drafty_network_sent_bytes_total", "Bytes sent, by port.", 0),
+      ...counter("drafty_network_sent_bytes_total", "Bytes sent to peers and clients.", 0),
       samples: samples(({ sentBytes }) => sentBytes),
     },
   ];

@@ -7,24 +7,28 @@ import { counter, type DoorCounts, type Doors, type Family, gauge, type ShareRep
 
 export function familiesOfDoors(doors: Doors): Family[] {
   const samples = (valueOf: (counts: DoorCounts) => number) =>
-    Object.entries(doors).map(([port, counts]) => ({ labels: { port }, value: valueOf(counts) }));
+    Object.entries(doors).map(([port, counts]) => ({ labels: { listener: port }, value: valueOf(counts) }));
   return [
     {
-      ...gauge("drafty_connections", "Open connections at a port.", 0),
+      ...gauge("drafty_open_connections", "Number of open connections.", 0),
       samples: samples(({ open }) => open),
     },
     {
-      ...gauge("drafty_new_connections", "Those that have not sent anything whole.", 0),
+      ...gauge(
+        "drafty_pending_connections",
+        "Open connections that have not yet sent a complete message.",
+        0,
+      ),
       samples: samples((counts) => counts.new),
     },
     {
-      ...counter("drafty_connections_accepted_total", "Connections that have come.", 0),
+      ...counter("drafty_connections_accepted_total", "Connections accepted.", 0),
       samples: samples(({ accepted }) => accepted),
     },
     {
-      ...counter("drafty_connections_closed_total", "Connections that a limit has closed.", 0),
+      ...counter("drafty_connections_closed_total", "Connections closed by a limit or timeout.", 0),
       samples: Object.entries(doors).flatMap(([port, { closed }]) =>
-        Object.entries(closed).map(([cause, value]) => ({ labels: { port, cause }, value }))
+        Object.entries(closed).map(([cause, value]) => ({ labels: { listener: port, reason: cause }, value }))
       ),
     },
   ];
@@ -33,12 +37,12 @@ export function familiesOfDoors(doors: Doors): Family[] {
 export function familiesOfMemory(shares: readonly ShareReport[]): Family[] {
   return [
     {
-      ...gauge("drafty_memory_share_bytes", "Memory that connections hold, by what it is for.", 0),
-      samples: shares.map(({ share, bytes }) => ({ labels: { share }, value: bytes })),
+      ...gauge("drafty_memory_pool_used_bytes", "Memory in use in each connection memory pool.", 0),
+      samples: shares.map(({ share, bytes }) => ({ labels: { pool: share }, value: bytes })),
     },
     {
-      ...gauge("drafty_memory_share_limit_bytes", "The most that they may hold.", 0),
-      samples: shares.map(({ share, limitBytes }) => ({ labels: { share }, value: limitBytes })),
+      ...gauge("drafty_memory_pool_limit_bytes", "Capacity of each connection memory pool.", 0),
+      samples: shares.map(({ share, limitBytes }) => ({ labels: { pool: share }, value: limitBytes })),
     },
   ];
 }

@@ -111,10 +111,10 @@ export class NodeMetrics {
 }
 
 const SNAPSHOT_EVENTS = {
-  snapshotTaken: "taken",
+  snapshotTaken: "created",
   snapshotFailed: "failed",
   snapshotInstalled: "installed",
-  snapshotRefused: "refused",
+  snapshotRefused: "rejected",
   sendsSnapshot: "sent",
 } as const;
 

@@ -34,7 +34,7 @@ testOnLoopback("a parser that others wrote reads /metrics, and finds there what 
   assertEquals(first("drafty_keys")?.value, "20");
   // Of histograms with labels this parser keeps one only.
   assert(text.includes('\ndrafty_request_duration_seconds_count{kind="write"} 20\n'), text);
-  for (const name of ["commit", "sync", "apply", "queue", "turn"]) {
+  for (const name of ["commit", "wal_fsync", "apply", "proposal_queue", "event_loop_iteration"]) {
     assert(Number(first(`drafty_${name}_duration_seconds`)?.count) >= 20, name);
   }
 });
@@ -55,7 +55,7 @@ testOnLoopback("the dashboard and the alerts ask for figures that there are", as
   await using node = await HttpNode.start();
   const { text } = await node.get("/metrics");
   const known = new Set([...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name));
-  known.add("drafty_certificate_end_timestamp_seconds"); // of nodes with TLS
+  known.add("drafty_certificate_expiration_timestamp_seconds"); // of nodes with TLS
   for (const file of ["grafana.json", "alerts.yml"]) {
     const asked = await Deno.readTextFile(new URL(`../../../deploy/${file}`, import.meta.url));
     const names = [...asked.matchAll(/\b(?:drafty|process)_[a-z_]+(?=[{[\s)"]|$)/gm)].map(([name]) =>

@@ -88,7 +88,7 @@ testOnLoopback(
     const flood = concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", {}, 3_000)]);
     for (let i = 0; i < 50; i++) await send(stack.use(await port.connect()), flood);
     // Each has sent 27 KB, and 38 of those fit into a MiB.
-    await until(() => port.listener.counts.closed.crowded >= 12, "the others are closed");
+    await until(() => port.listener.counts.closed.capacity >= 12, "the others are closed");
     assertMatch(port.said[0] ?? "", /those without a token have sent too much/);
     await probe();
     assertEquals(port.listener.counts.accepted, 51);
@@ -292,8 +292,8 @@ testOnLoopback(
     for (const connection of silent.slice(-3)) await send(connection, bytesOf("G"));
     await until(() => askedCount === 3, "each wants its pair");
     shortage.reject(Object.assign(new Error("too many open files"), { code: "EMFILE" }));
-    await until(() => port.listener.counts.closed.crowded > 0, "room is made");
-    assertEquals(port.listener.counts.closed.crowded, 64);
+    await until(() => port.listener.counts.closed.capacity > 0, "room is made");
+    assertEquals(port.listener.counts.closed.capacity, 64);
   },
 );
 

@@ -78,7 +78,7 @@ testOnLoopback("a long page of keys counts until it has left", async () => {
   await using store = await connect(`${HOST}:${node.clientPort}`);
   for (let i = 0; i < 20; i++) await store.put(`key ${i}`, "x".repeat(2_000));
   const door = new Door();
-  const counted = () => door.gateway.memory.find(({ share }) => share === "http_answers")?.bytes;
+  const counted = () => door.gateway.memory.find(({ share }) => share === "http_responses")?.bytes;
   const sent = Promise.withResolvers<void>();
   const answer = await pageAt(node, runtimePlatform(), door)("/page/keys", {
     ...exchangeWith(HOST),

@@ -187,7 +187,7 @@ testOnLoopback(
     await fixture.add("lively");
     fixture.nowMs = 3;
     await fixture.add("new");
-    assertEquals(fixture.closed, ["quiet crowded"]);
+    assertEquals(fixture.closed, ["quiet capacity"]);
     assertEquals([...fixture.table].map((connection) => connection.luid), ["owed", "lively", "new"]);
   },
 );
@@ -199,7 +199,7 @@ testOnLoopback(
     await fixture.addOwed("a");
     await fixture.addOwed("b");
     await fixture.add("new");
-    assertEquals(fixture.closed, ["new crowded"]);
+    assertEquals(fixture.closed, ["new capacity"]);
   },
 );
 
@@ -248,9 +248,9 @@ testOnLoopback(
       await fixture.add(`${count}`);
     }
     fixture.table.makeRoom();
-    assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [6, "1 crowded", "64 crowded"]);
+    assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [6, "1 capacity", "64 capacity"]);
     await fixture.add("next");
-    assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 crowded"]);
+    assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 capacity"]);
     fixture.nowMs += 50;
     fixture.table.makeRoom(); // so few are not the reason
     assertEquals(fixture.table.size, 6);
@@ -300,7 +300,7 @@ testOnLoopback("ConnectionTable bounds what waits of incomplete frames: the olde
   young.heard(false, 700);
   assertEquals(fixture.closed, []);
   young.heard(false, 701);
-  assertEquals(fixture.closed, ["old crowded"]);
+  assertEquals(fixture.closed, ["old capacity"]);
   young.heard(false, 1_000);
   assertEquals(fixture.closed.length, 1, "what the other one had is given back");
 });
@@ -345,7 +345,7 @@ Deno.test("a flood of connections that say nothing replaces itself, and nobody w
     "more than 3 connections that had sent nothing whole (limits.new_connections)",
   );
   const { open, new: isNew, accepted, closed } = crowd.table.counts;
-  assertEquals([open, isNew, accepted, closed.crowded], [8, 3, 55, 47]);
+  assertEquals([open, isNew, accepted, closed.capacity], [8, 3, 55, 47]);
 });
 
 Deno.test("one address has its own limit, and an IPv6 network counts as one", () => {
