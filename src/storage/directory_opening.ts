@@ -92,29 +92,12 @@ export function openDirectory(
   options: OpenOptions,
   state: RestorableState,
 ): OpenedDirectory {
-  const lockIdentity = fileSystem.identityOf(`${path}/${LOCK_FILE_NAME}`) ?? 0;
-  let survey = surveyDirectory(fileSystem, path);
-  checkNames(path, survey);
-  checkOwner(survey, identity.clusterId, identity.node, state.machineName);
-  for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
-  // A process that was killed may have renamed files without making that durable. And the lock file
-  // must be there to stay before the first file that names it.
-  fileSystem.syncDirectory(path);
-  const owner = {
-    ...identity,
-    clusterUid: survey.owner?.clusterUid ?? "",
-    machineName: state.machineName ?? survey.owner?.machineName ?? "",
-    lockIdentity,
-    directoryId: survey.owner?.directoryId ?? options.drawId(),
-  };
-  const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
-  const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
-  const created = survey.segments.length === 0 && survey.snapshots.length === 0;
-  // Not where segments were lost: a new one has another directory id, and files that are put back would not fit to it.
-  if (created && lock.lastSegment === undefined) {
-    publishSegment(settings, 1, firstHeader(owner));
-    survey = surveyDirectory(fileSystem, path);
-  }
+  const { survey, settings, owner, created } = prepareDirectory(
+    { fileSystem, guard, directory: path, lock },
+    identity,
+    options,
+    state,
+  );
   const newest = survey.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, state);
   const snapshot: LogPosition = restored.info ?? NO_POSITION;
@@ -122,7 +105,7 @@ export function openDirectory(
   const damage = restored.damage === undefined
     ? log.damage
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = whyCopied(fileSystem, path, survey, lockIdentity, log, lock);
+  const copied = whyCopied(fileSystem, path, survey, owner.lockIdentity, log, lock);
   const missingSegment = missingSegmentOf(survey.segments, lock.lastSegment);
   const recall = recallOf(
     { log, damage, missingSegment, copied, hasSnapshot: newest !== undefined },
@@ -143,14 +126,7 @@ export function openDirectory(
     hardState: log.hardState,
     commitIndex,
     last: { index: lastIndex, term: log.end?.position.term ?? log.base.term },
-    closed: log.segments.filter(({ sequence }) => sequence !== log.end?.segment.sequence).map((
-      segment,
-      at,
-    ) => ({
-      path: segment.path,
-      firstIndex: segment.header.firstIndex,
-      bytes: log.segments[at + 1]?.header.previousBytes ?? segment.sizeBytes,
-    })),
+    closed: listClosedSegments(log),
     places: log.places,
     current: openCurrent(fileSystem, log, mustBegin),
     // The name of a segment that is lost is not used again. Where there is none at all, that is the first one.
@@ -203,6 +179,49 @@ export function openDirectory(
     snapshots: new SnapshotFiles(settings, writeAheadLog, restored.info),
     nameCluster: (clusterUid) => owner.clusterUid = clusterUid,
   };
+}
+
+/** Validates ownership, removes temporary files, and creates the first segment in a new directory. */
+function prepareDirectory(
+  { fileSystem, guard, directory: path, lock }: Omit<LogSettings, "owner" | "segmentBytes"> & {
+    readonly lock: DirectoryLock;
+  },
+  identity: { readonly clusterId: string; readonly node: number },
+  options: OpenOptions,
+  state: RestorableState,
+) {
+  const lockIdentity = fileSystem.identityOf(`${path}/${LOCK_FILE_NAME}`) ?? 0;
+  let survey = surveyDirectory(fileSystem, path);
+  checkNames(path, survey);
+  checkOwner(survey, identity.clusterId, identity.node, state.machineName);
+  for (const unfinished of survey.unfinished) fileSystem.remove(unfinished);
+  // A process that was killed may have renamed files without making that durable. And the lock file
+  // must be there to stay before the first file that names it.
+  fileSystem.syncDirectory(path);
+  const owner = {
+    ...identity,
+    clusterUid: survey.owner?.clusterUid ?? "",
+    machineName: state.machineName ?? survey.owner?.machineName ?? "",
+    lockIdentity,
+    directoryId: survey.owner?.directoryId ?? options.drawId(),
+  };
+  const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
+  const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
+  const created = survey.segments.length === 0 && survey.snapshots.length === 0;
+  // Not where segments were lost: a new one has another directory id, and files that are put back would not fit to it.
+  if (created && lock.lastSegment === undefined) {
+    publishSegment(settings, 1, firstHeader(owner));
+    survey = surveyDirectory(fileSystem, path);
+  }
+  return { survey, settings, owner, created };
+}
+
+function listClosedSegments(log: RecoveredLog) {
+  return log.segments.filter(({ sequence }) => sequence !== log.end?.segment.sequence).map((segment, at) => ({
+    path: segment.path,
+    firstIndex: segment.header.firstIndex,
+    bytes: log.segments[at + 1]?.header.previousBytes ?? segment.sizeBytes,
+  }));
 }
 
 /**

@@ -332,10 +332,9 @@ tidyTest("every module of the product opens with what it is for", () => {
   assertEquals(wrong, []);
 });
 
-tidyTest("no file of the product has more than 800 lines", () => {
-  const wrong = sourceFiles(["packraft", "src"])
-    .filter((file) => !isGenerated(file) && file.text.split("\n").length > 800).map((file) => file.path);
-  assertEquals(wrong, []);
+tidyTest("no folder in src or packraft has more than 25 source files", () => {
+  const folders = Map.groupBy(sourceFiles(["packraft", "src"]), ({ path }) => path.replace(/\/[^/]*$/, ""));
+  assertEquals([...folders].filter(([, files]) => files.length > 25).map(([folder]) => folder), []);
 });
 
 tidyTest(

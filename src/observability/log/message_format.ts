@@ -200,6 +200,7 @@ export function sentenceOfResponse(response: ClientResponse): string {
 }
 
 /** What happened in a node, to be put after "node 1 ". */
+// deno-lint-ignore drafty/max-function-lines -- one flat, exhaustive switch
 export function sentenceOfEvent(event: ReplicaEvent): string {
   switch (event.kind) {
     case "role":

@@ -1,0 +1,10 @@
+import { assertEquals } from "@std/assert";
+import plugin, { MAX_FUNCTION_LINES } from "../../tools/lint_plugin.ts";
+
+Deno.test("max-function-lines reports functions, arrow functions and methods over the limit", () => {
+  for (const template of ["function f() {BODY}", "const f = () => {BODY};", "class C { #f() {BODY} }"]) {
+    const countErrors = (lines: number) =>
+      Deno.lint.runPlugin(plugin, "example.ts", template.replace("BODY", "\n".repeat(lines - 1))).length;
+    assertEquals([countErrors(MAX_FUNCTION_LINES), countErrors(MAX_FUNCTION_LINES + 1)], [0, 1], template);
+  }
+});
