@@ -2,8 +2,9 @@
 import { assert } from "@std/assert";
 import { readInPieces } from "./broken_frames.ts";
 import { VALID_VECTORS } from "./vectors.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
-Deno.test("no changed byte of a valid frame goes unnoticed, whichever and to whatever", () => {
+slowTest("no changed byte of a valid frame goes unnoticed, whichever and to whatever", () => {
   VALID_VECTORS.forEach(({ name, frame }, number) => {
     // Every flip of one bit and of all eight; for some frames every other value too, which takes longer.
     const masks = number % 10 === 0

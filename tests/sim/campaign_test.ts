@@ -4,6 +4,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { campaign, hunt, Tally } from "../../src/sim/campaign.ts";
 import { type RunResult, runSeed } from "../../src/sim/run.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const SHORT = { safetyMs: 2_000, nodes: 3 } as const;
 const template = runSeed({ seed: 1, override: SHORT });
@@ -41,7 +42,7 @@ Deno.test("campaign() reports a run that does not repeat itself as a failure of 
   assertStringIncludes(results[0]?.failure?.detail ?? "", "hash 0, hash 1");
 });
 
-Deno.test("campaign() of real seeds finds nothing, and its tally shows that faults did happen", async () => {
+slowTest("campaign() of real seeds finds nothing, and its tally shows that faults did happen", async () => {
   const tally = new Tally();
   for await (const result of campaign(1, 10, (seed) => runSeed({ seed }))) tally.add(result);
   assertEquals(tally.failed, []);
@@ -74,7 +75,7 @@ Deno.test("hunt() ends with the first seed that notices, and says so of a surviv
   assertEquals([survivor.killed, survivor.seeds], [undefined, 10]);
 });
 
-Deno.test("runSeed() finds nothing on the seeds that once failed", () => {
+slowTest("runSeed() finds nothing on the seeds that once failed", () => {
   const seeds = [
     790, // a write that the network had held up was applied just before the last look, and was called lost
     5010300, // a learner that was taken in lost power before it knew, and was healed without one that it had to ask

@@ -4,10 +4,11 @@ import type { PeerMessage } from "../../packraft/mod.ts";
 import { withDamagedNumber } from "../../src/sim/faults/damaged_message.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const SEEDS = 150;
 
-Deno.test(`scenario damaged-numbers holds on ${SEEDS} seeds`, () => {
+slowTest(`scenario damaged-numbers holds on ${SEEDS} seeds`, () => {
   const scenario = scenarioNamed("damaged-numbers");
   assert(scenario !== undefined);
   for (let seed = 1001; seed <= 1000 + SEEDS; seed++) {

@@ -6,10 +6,11 @@ import { runSeed } from "../../src/sim/run.ts";
 import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted } from "../cli/capture.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 
-Deno.test("runSeed() gives the same trace on two runs", () => {
+slowTest("runSeed() gives the same trace on two runs", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const [first, second] = [runSeed({ seed }), runSeed({ seed })];
     assertEquals(second.traceHash, first.traceHash, `drafty sim --seed ${seed}`);
@@ -17,14 +18,14 @@ Deno.test("runSeed() gives the same trace on two runs", () => {
   }
 });
 
-Deno.test("runSeed() gives the same trace whether it is written down or not, down to the sentences", () => {
+slowTest("runSeed() gives the same trace whether it is written down or not, down to the sentences", () => {
   const silent = runSeed({ seed: 3 });
   const [first, second] = [runSeed({ seed: 3, records: true }), runSeed({ seed: 3, records: true })];
   assertEquals(first.traceHash, silent.traceHash);
   assertEquals(second.lines, first.lines);
 });
 
-Deno.test("runSeed() gives another trace for another seed", () => {
+slowTest("runSeed() gives another trace for another seed", () => {
   const hashes = Array.from(
     { length: 12 },
     (_, seed) => runSeed({ seed, override: { safetyMs: 3_000 } }).traceHash,
@@ -32,7 +33,7 @@ Deno.test("runSeed() gives another trace for another seed", () => {
   assertEquals(new Set(hashes).size, hashes.length);
 });
 
-Deno.test("runSeed() gives another trace when one fault is left out", () => {
+slowTest("runSeed() gives another trace when one fault is left out", () => {
   const whole = runSeed({ seed: 2 });
   const { settings: override, plan } = whole;
   assertEquals(runSeed({ seed: 2, override, plan }).traceHash, whole.traceHash);
@@ -42,7 +43,7 @@ Deno.test("runSeed() gives another trace when one fault is left out", () => {
   assertNotEquals(runSeed({ seed: 2, override, plan: without }).traceHash, whole.traceHash);
 });
 
-Deno.test("runScenario() gives the same trace on two runs", () => {
+slowTest("runScenario() gives the same trace on two runs", () => {
   for (const scenario of SCENARIOS) {
     assertEquals(runScenario(scenario, 7).traceHash, runScenario(scenario, 7).traceHash, scenario.name);
   }

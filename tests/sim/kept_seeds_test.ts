@@ -10,6 +10,7 @@
 import { assertEquals } from "@std/assert";
 import { runSeed } from "../../src/sim/run.ts";
 import { stormOf } from "../../src/sim/faults/storm.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const KEPT_SEEDS: Readonly<Record<number, string>> = {
   511996866: "a member registered again starts before that is committed, and ends as one that was removed",
@@ -35,7 +36,7 @@ const KEPT_SEEDS: Readonly<Record<number, string>> = {
 };
 
 for (const [seed, story] of Object.entries(KEPT_SEEDS)) {
-  Deno.test(`drafty sim --seed ${seed} holds: ${story}`, () => {
+  slowTest(`drafty sim --seed ${seed} holds: ${story}`, () => {
     const { failure, faults } = runSeed({ seed: Number(seed) });
     assertEquals(failure, undefined);
     const onlyFlips = { fileLossShare: 0 };
@@ -62,7 +63,7 @@ const STORMS_OF_ONE_NODE: Readonly<Record<number, string>> = {
 };
 
 for (const [seed, story] of Object.entries(STORMS_OF_ONE_NODE)) {
-  Deno.test(`drafty sim --seed ${seed} --nodes 1 --storm holds: ${story}`, () => {
+  slowTest(`drafty sim --seed ${seed} --nodes 1 --storm holds: ${story}`, () => {
     const override = { ...stormOf(Number(seed)), nodes: 1 };
     assertEquals(runSeed({ seed: Number(seed), override }).failure, undefined);
   });

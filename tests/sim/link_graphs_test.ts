@@ -8,6 +8,7 @@ import { assertEquals } from "@std/assert";
 import { CALM_NETWORK } from "../../src/platform/virtual/network.ts";
 import { NO_FAULTS, settingsOf } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 /** The settings that a node has by default. */
 const TIMES = { heartbeatMs: 30, electionTimeoutMs: { min: 180, max: 360 } };
@@ -91,19 +92,22 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
 }
 
 for (const nodes of [3, 5]) {
-  Deno.test(`all link graphs of ${nodes} nodes: one change of leader at most, and no gap over two seconds`, () => {
-    const links = linksOf(nodes);
-    const wrong: string[] = [];
-    let watched = 0;
-    for (let graph = 0; graph < 2 ** links.length; graph++) {
-      const present = links.filter((_, bit) => (graph >> bit) & 1);
-      if (!hasMajority(nodes, present)) continue;
-      watched++;
-      const { changes, longestGapMs } = watch(nodes, graph, links);
-      if (changes <= 1 && longestGapMs <= MAX_GAP_MS) continue;
-      const shown = present.map(([a, b]) => `${a}-${b}`).join(" ");
-      wrong.push(`graph ${graph} (${shown}): ${changes} changes, gap ${Math.round(longestGapMs)} ms`);
-    }
-    assertEquals(wrong, [], `of ${watched} graphs`);
-  });
+  slowTest(
+    `all link graphs of ${nodes} nodes: one change of leader at most, and no gap over two seconds`,
+    () => {
+      const links = linksOf(nodes);
+      const wrong: string[] = [];
+      let watched = 0;
+      for (let graph = 0; graph < 2 ** links.length; graph++) {
+        const present = links.filter((_, bit) => (graph >> bit) & 1);
+        if (!hasMajority(nodes, present)) continue;
+        watched++;
+        const { changes, longestGapMs } = watch(nodes, graph, links);
+        if (changes <= 1 && longestGapMs <= MAX_GAP_MS) continue;
+        const shown = present.map(([a, b]) => `${a}-${b}`).join(" ");
+        wrong.push(`graph ${graph} (${shown}): ${changes} changes, gap ${Math.round(longestGapMs)} ms`);
+      }
+      assertEquals(wrong, [], `of ${watched} graphs`);
+    },
+  );
 }

@@ -6,6 +6,7 @@ import { hunt } from "../../src/sim/campaign.ts";
 import { mutantNamed, MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { runMutant } from "../../src/sim/mutants/run.ts";
 import { runSeed } from "../../src/sim/run.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const MAX_SEEDS = 200;
 
@@ -24,13 +25,13 @@ Deno.test("mutantNamed() finds a bug by its name", () => {
 });
 
 for (const mutant of MUTANTS) {
-  Deno.test(`runSeed() notices the bug ${mutant.name}: ${mutant.summary}`, () => {
+  slowTest(`runSeed() notices the bug ${mutant.name}: ${mutant.summary}`, () => {
     const { killed } = hunt(mutant, MAX_SEEDS, (seed, { records }) => runMutant(mutant, seed, records));
     assert(killed !== undefined, `survives ${MAX_SEEDS} seeds`);
   });
 }
 
-Deno.test("runSeed() finds nothing under the settings of the mutants when no bug is put back", () => {
+slowTest("runSeed() finds nothing under the settings of the mutants when no bug is put back", () => {
   // Equal settings make equal runs.
   const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
   for (const { name, settings } of distinct.values()) {

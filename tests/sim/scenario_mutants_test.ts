@@ -5,6 +5,7 @@ import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
 import { mutantNamed } from "../../src/sim/mutants/mod.ts";
 import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const SEEDS = [1, 2, 3];
 
@@ -72,7 +73,7 @@ const pairs = [
 ];
 
 for (const [name, bug] of pairs) {
-  Deno.test(`scenario ${name} fails with the bug ${bug}`, () => {
+  slowTest(`scenario ${name} fails with the bug ${bug}`, () => {
     const scenario = scenarioNamed(name);
     assert(scenario !== undefined, `no scenario ${name}`);
     const mutant = LOCAL_MUTANTS.find((local) => local.name === bug) ?? mutantNamed(bug);

@@ -19,6 +19,7 @@ import {
   type Remembered,
   statesAfterEachRecord,
 } from "./log_fixture.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 type Step =
   | {
@@ -203,9 +204,12 @@ function runHistory(seed: number, steps: readonly Step[]): void {
   reopen();
 }
 
-Deno.test("whatever is appended, rolled, snapshot, received, synced and crashed, nothing that was synced is lost", () => {
-  fc.assert(
-    fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runHistory),
-    { numRuns: 1000 },
-  );
-});
+slowTest(
+  "whatever is appended, rolled, snapshot, received, synced and crashed, nothing that was synced is lost",
+  () => {
+    fc.assert(
+      fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runHistory),
+      { numRuns: 1000 },
+    );
+  },
+);

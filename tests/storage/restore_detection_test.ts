@@ -4,6 +4,7 @@ import { putBack, saveDirectory } from "../../src/sim/faults/disk_copies.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { appendAndSync, Crash, entry, makeDisk, open, persist } from "./log_fixture.ts";
+import { slowTest } from "../../tools/slow_test.ts";
 
 const VOTE = { currentTerm: 3, votedFor: 1 };
 const STALL_MS = 2_000;
@@ -64,7 +65,7 @@ function killDuringExercise(killAt: number, stallAt: number | "operations"): Sim
   return killed;
 }
 
-Deno.test("kill -9 at any step, after a stall at any step, does not look like a restore", () => {
+slowTest("kill -9 at any step, after a stall at any step, does not look like a restore", () => {
   for (let killAt = 0;; killAt++) {
     const recentSteps = Array.from({ length: 16 }, (_, back) => killAt - back);
     for (const stallAt of ["operations" as const, ...recentSteps]) {

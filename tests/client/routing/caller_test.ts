@@ -5,6 +5,7 @@ import { eventPlatformOf } from "../../../src/client/transport/event_platform.ts
 import { type ByteStream, NoSpaceError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
 import { FakeTime } from "../fake_time.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
 const KEY = new Uint8Array([1]);
 const PUT = {
@@ -67,18 +68,21 @@ function call(caller: Caller, request: typeof PUT | typeof GET): Promise<readonl
   return new Promise((answered, failed) => caller.call(request, caller.limits(), { answered, failed }));
 }
 
-Deno.test("Caller makes no last attempt that the end of the time would cut short: a write that no node took is surely not done", async () => {
-  const node = new FakeNode();
-  const caller = node.caller(1_000);
-  const refused = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
-  for (let ms = 0; ms < 1_000; ms++) await node.pass(1);
-  await refused;
-  assert(node.askedMs.length > 20, `asked at ${node.askedMs}`);
-  assert(Math.max(...node.askedMs) <= 950, `asked at ${node.askedMs}`);
-  caller.close();
-});
+slowTest(
+  "Caller makes no last attempt that the end of the time would cut short: a write that no node took is surely not done",
+  async () => {
+    const node = new FakeNode();
+    const caller = node.caller(1_000);
+    const refused = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
+    for (let ms = 0; ms < 1_000; ms++) await node.pass(1);
+    await refused;
+    assert(node.askedMs.length > 20, `asked at ${node.askedMs}`);
+    assert(Math.max(...node.askedMs) <= 950, `asked at ${node.askedMs}`);
+    caller.close();
+  },
+);
 
-Deno.test("Caller that is cut short by the end of the time says what it knows from before", async () => {
+slowTest("Caller that is cut short by the end of the time says what it knows from before", async () => {
   const node = new FakeNode();
   const unanswered: string[] = [];
   node.respond = (type) => node.now() < 800 ? errorResponse("noLeader") : void unanswered.push(type);
@@ -93,7 +97,7 @@ Deno.test("Caller that is cut short by the end of the time says what it knows fr
   caller.close();
 });
 
-Deno.test("Caller calls no disk full if the node names another obstacle", async () => {
+slowTest("Caller calls no disk full if the node names another obstacle", async () => {
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace", { reason: "displacedFiles" });
   const caller = node.caller(500);
@@ -103,7 +107,7 @@ Deno.test("Caller calls no disk full if the node names another obstacle", async 
   caller.close();
 });
 
-Deno.test("Caller tells nobody of trouble that was over before the request began", async () => {
+slowTest("Caller tells nobody of trouble that was over before the request began", async () => {
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace");
   const caller = node.caller(500);
@@ -117,20 +121,23 @@ Deno.test("Caller tells nobody of trouble that was over before the request began
   caller.close();
 });
 
-Deno.test("Caller that has waited for others to find the leader does not begin when it is too late", async () => {
-  const node = new FakeNode();
-  const caller = node.caller(1_000);
-  const scout = assertRejects(() => call(caller, GET), Error, "no leader after 1 s");
-  for (let ms = 0; ms < 20; ms++) await node.pass(1);
-  // It gets its time from 20 on, and 20 ms of it are left when the one that looks gives up.
-  const asked = node.askedMs.length;
-  const waiter = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
-  for (let ms = 0; ms < 980; ms++) await node.pass(1);
-  await scout;
-  const before = node.askedMs.length;
-  for (let ms = 0; ms < 100; ms++) await node.pass(1);
-  await waiter;
-  assert(before > asked);
-  assertEquals(node.askedMs.length, before);
-  caller.close();
-});
+slowTest(
+  "Caller that has waited for others to find the leader does not begin when it is too late",
+  async () => {
+    const node = new FakeNode();
+    const caller = node.caller(1_000);
+    const scout = assertRejects(() => call(caller, GET), Error, "no leader after 1 s");
+    for (let ms = 0; ms < 20; ms++) await node.pass(1);
+    // It gets its time from 20 on, and 20 ms of it are left when the one that looks gives up.
+    const asked = node.askedMs.length;
+    const waiter = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
+    for (let ms = 0; ms < 980; ms++) await node.pass(1);
+    await scout;
+    const before = node.askedMs.length;
+    for (let ms = 0; ms < 100; ms++) await node.pass(1);
+    await waiter;
+    assert(before > asked);
+    assertEquals(node.askedMs.length, before);
+    caller.close();
+  },
+);

@@ -7,6 +7,7 @@ import type { NodeId } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, seededRandom, type TestServer } from "../harness.ts";
 import { register } from "../members.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
 type Disk = TestServer["disk"];
 
@@ -137,7 +138,7 @@ class Run {
   }
 }
 
-Deno.test("whatever is restored of a cluster serves again, with all that any directory has", () => {
+slowTest("whatever is restored of a cluster serves again, with all that any directory has", () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const run = new Run(seed);
     for (let step = 0; step < 25; step++) run.live();

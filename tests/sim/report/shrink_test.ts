@@ -5,8 +5,9 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { runSeed } from "../../../src/sim/run.ts";
 import { shrink, shrinking } from "../../../src/sim/report/shrink.ts";
 import { firstFailure, LENIENT_VOTERS, SMALL_QUORUM, smallFailure } from "../broken_cores.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
-Deno.test("shrink() leaves no fault where a bug needs none", () => {
+slowTest("shrink() leaves no fault where a bug needs none", () => {
   assertEquals(firstFailure(SMALL_QUORUM).result.failure?.invariant, "committed-on-quorum");
   const { result: small } = smallFailure(SMALL_QUORUM);
   assertEquals(small.failure?.invariant, "committed-on-quorum");
@@ -14,7 +15,7 @@ Deno.test("shrink() leaves no fault where a bug needs none", () => {
   assertEquals(small.settings.clients, 1);
 });
 
-Deno.test("shrink() keeps exactly the faults that a failure takes", () => {
+slowTest("shrink() keeps exactly the faults that a failure takes", () => {
   const { result } = firstFailure(LENIENT_VOTERS);
   assertEquals(result.failure?.invariant, "leader-completeness");
   const { options: small, result: shrunk } = smallFailure(LENIENT_VOTERS);
@@ -26,7 +27,7 @@ Deno.test("shrink() keeps exactly the faults that a failure takes", () => {
   }
 });
 
-Deno.test("shrink() gives options that fail in the same way again, and its trace as sentences", () => {
+slowTest("shrink() gives options that fail in the same way again, and its trace as sentences", () => {
   const shrunk = smallFailure(LENIENT_VOTERS);
   const again = runSeed(shrunk.options);
   assertEquals(again.failure, shrunk.result.failure);
@@ -34,21 +35,21 @@ Deno.test("shrink() gives options that fail in the same way again, and its trace
   assert(shrunk.result.lines.length > 0);
 });
 
-Deno.test("shrink() gives the same on every call", () => {
+slowTest("shrink() gives the same on every call", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
   const [a, b] = [smallFailure(LENIENT_VOTERS), shrink(options, result)];
   assertEquals(a.result.traceHash, b.result.traceHash);
   assertEquals([a.runs, a.result.plan], [b.runs, b.result.plan]);
 });
 
-Deno.test("shrink() ends at its limit of runs, with what it has by then", () => {
+slowTest("shrink() ends at its limit of runs, with what it has by then", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
   const { runs, result: shrunk } = shrink(options, result, { maxRuns: 3, maxEvents: Infinity });
   assertEquals(runs, 4); // and the one that records
   assertEquals(shrunk.failure?.invariant, "leader-completeness");
 });
 
-Deno.test("shrinking() tells after each run how far it is, and ends at once when that is enough", () => {
+slowTest("shrinking() tells after each run how far it is, and ends at once when that is enough", () => {
   const { options, result } = firstFailure(LENIENT_VOTERS);
   const steps = shrinking(options, result);
   const first = steps.next();

@@ -4,6 +4,7 @@ import { digestOf, type StateMachine } from "../../../src/state_machine/mod.ts";
 import { checkStateMachine, MachineCheckError } from "../../../src/state_machine/conformance/mod.ts";
 import { bytes } from "../../kv/commands.ts";
 import { decoder } from "./texts_machine.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
 type Take = (jobs: string[]) => string | undefined;
 
@@ -43,12 +44,12 @@ const OVERSIZED: readonly (readonly [string, Take, number])[] = [
 ];
 
 for (const [name, take, maxJobLength] of OVERSIZED) {
-  Deno.test(`checkStateMachine() finds the oversized result of ${name}`, () => {
+  slowTest(`checkStateMachine() finds the oversized result of ${name}`, () => {
     const error = assertThrows(() => checkQueue(take, maxJobLength), MachineCheckError);
     assertStringIncludes(error.rule ?? "", "1024");
   });
 }
 
-Deno.test("checkStateMachine() accepts a queue that limits the size of its jobs", () => {
+slowTest("checkStateMachine() accepts a queue that limits the size of its jobs", () => {
   checkQueue((jobs) => jobs.shift(), 1_024);
 });

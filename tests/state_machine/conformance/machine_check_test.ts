@@ -9,6 +9,7 @@ import { bytes } from "../../kv/commands.ts";
 import { atomic, commandOf, mutation, questionOf, range } from "../../kv/store_commands.ts";
 import { BROKEN } from "./broken_machines.ts";
 import { encoder, Texts } from "./texts_machine.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
 const SAMPLES = {
   commands: ["apple", "pear", "apricot", "plum"].map((text) => encoder.encode(text)),
@@ -34,7 +35,7 @@ Deno.test("a machine whose subscribe() takes other questions is told of the samp
   checkStateMachine(() => new Topics(), { ...SAMPLES, watched: [encoder.encode("#a")] });
 });
 
-Deno.test("the key-value store keeps the contract of a state machine, with pages of many pairs too", () => {
+slowTest("the key-value store keeps the contract of a state machine, with pages of many pairs too", () => {
   const put = (key: string, value: Uint8Array) => {
     const length = [0x80 | value.length & 0x7f, 0x80 | value.length >>> 7 & 0x7f, value.length >>> 14];
     return Uint8Array.of(key.length, ...encoder.encode(key), ...length, ...value);
@@ -77,7 +78,7 @@ Deno.test("the key-value store keeps the contract of a state machine, with pages
   });
 });
 
-Deno.test("the digest of the example counter tells sums apart that differ only above 32 bits", () => {
+slowTest("the digest of the example counter tells sums apart that differ only above 32 bits", () => {
   const commands = [1, 2 ** 32, -(2 ** 33)].map((step) => encoder.encode(`${step}`));
   checkStateMachine(() => new Counter(), { commands, questions: [new Uint8Array()], histories: 1 });
 });

@@ -21,6 +21,7 @@ import {
   statesAfterEachRecord,
   takeSnapshot,
 } from "../log_fixture.ts";
+import { slowTest } from "../../../tools/slow_test.ts";
 
 const PATH = `d/${segmentName(1)}`;
 
@@ -256,7 +257,7 @@ function live(
   storage.close();
 }
 
-Deno.test("a crash before any file operation loses nothing that was synced, and never stops a start", () => {
+slowTest("a crash before any file operation loses nothing that was synced, and never stops a start", () => {
   const crashedAt = new Set<string>();
   for (let seed = 0; seed < 25; seed++) {
     for (let step = 0; step < 90; step++) {
