@@ -27,6 +27,7 @@ import {
 import { lastIndexOf } from "./log/entry_span.ts";
 import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
 import { handleLifeNotice, whyOfAnotherLife } from "./rejoin/incarnations.ts";
+import { InvariantChecker } from "./integrity/assertions.ts";
 import { malformationOf } from "./integrity/malformed.ts";
 import { absurdityOf } from "./integrity/range_checks.ts";
 import { dueMsOf } from "./role.ts";
@@ -94,6 +95,7 @@ export const MAX_COMMITTED = 512;
 
 export class RaftServer {
   readonly #state: ServerState;
+  readonly #invariants: InvariantChecker;
   /** The replica's clock when it was told last. */
   #clockMs: number;
   /** The same for the clock that measures ages. */
@@ -109,6 +111,7 @@ export class RaftServer {
     this.#clockMs = nowMs;
     this.#steadyMs = steadyMs;
     this.#state = new ServerState(options, recovered, nowMs);
+    this.#invariants = new InvariantChecker(this.#state);
     this.#state.resetElectionTimer();
     const { recall } = recovered;
     if (recall !== "whole") becomeRejoining(this.#state, recall, REJOIN_REASONS[recall]);
@@ -171,6 +174,7 @@ export class RaftServer {
         handleSnapshotInstalled(state, input.from, input.position, input.configuration);
         break;
     }
+    this.#invariants.check(input.kind === "message" ? input.message.type : input.kind);
   }
 
   /** All that is to be done now. Each thing is handed out once. A batch comes whole, even beyond `maxCommitted`. */
@@ -187,6 +191,7 @@ export class RaftServer {
     const committed = state.log.slice(state.handedToApply, upTo);
     const last = committed.at(-1);
     if (last !== undefined) state.handedToApply = lastIndexOf(last);
+    this.#invariants.check("ready");
     return state.outbox.take(committed, state.commitIndex, state.isCommitDue());
   }
 

@@ -7,6 +7,7 @@
 import { Clocks } from "./time/clocks.ts";
 import { Configurations, isNewer, memberOf, votersOf } from "./membership/configurations.ts";
 import { RaftLog } from "./log/log.ts";
+import { assertMayTruncate } from "./integrity/assertions.ts";
 import { LAST_NUMBER } from "./integrity/range_checks.ts";
 import type { RaftOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
@@ -271,6 +272,7 @@ export class ServerState {
 
   /** Removes all entries after `after`, which a leader has contradicted. */
   truncateAfter(after: number): void {
+    assertMayTruncate(this, after);
     this.log.truncateAfter(after);
     this.outbox.truncateAfter(after);
     const keeps = ({ index }: Configuration) => this.rules.keepsConfiguration(index, after);
@@ -300,6 +302,7 @@ export class ServerState {
     if (this.keepsLog(position)) {
       this.configurations.advance(configuration);
     } else {
+      assertMayTruncate(this, position.index - 1);
       this.log.reset(position);
       this.outbox.resetLog();
       this.configurations.restart(configuration);

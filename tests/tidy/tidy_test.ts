@@ -307,6 +307,7 @@ tidyTest(
       "src/http/kv_connect/store.ts: UnknownOutcomeError",
       "src/http/ui/user_client.ts: BadQuestion",
       "src/observability/console/commands.ts: ConsoleError",
+      "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",
     ]);
   },

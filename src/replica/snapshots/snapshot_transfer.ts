@@ -146,9 +146,13 @@ export class SnapshotReceiving {
   ): { position: LogPosition; keepsLog: boolean } | undefined {
     const position = { index: request.lastIncludedIndex, term: request.lastIncludedTerm };
     const keepsLog = () => raft.view().log.termAt(position.index) === position.term;
+    // Checked here rather than on receipt, because the commit index may have advanced since.
+    const conflictsWithCommitted = position.index <= raft.commitIndex && !keepsLog();
     // It may be overtaken by what was installed or applied in the same turn.
     const result: ChunkResult = position.index <= raft.view().lastApplied
       ? { kind: "stored", nextOffset: request.totalBytes }
+      : conflictsWithCommitted
+      ? { kind: "refused", reason: `it conflicts with committed entry ${position.index}` }
       : this.store(request, state, keepsLog);
     if (result.kind === "installed") return { position, keepsLog: keepsLog() };
     if (result.kind === "stored") {

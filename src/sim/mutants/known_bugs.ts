@@ -75,7 +75,7 @@ export const EXHIBITS: Readonly<Record<string, Exhibit>> = {
   "full-batch-written-short": { scenario: "together-or-not-at-all", breaks: "sync-before-send" },
   "ring-of-results-too-short": { scenario: "retry-duplicate", breaks: "sessions-apply-once" },
   "last-page-lost": { scenario: "torn-snapshot", breaks: "expectation" },
-  "keeps-log-after-snapshot": { scenario: "two-snapshots", breaks: "index-order" },
+  "keeps-log-after-snapshot": { scenario: "two-snapshots", breaks: "no-crash" },
   "earlier-life-counts": { scenario: "old-directory-back", breaks: "leader-completeness" },
   "begins-twice": { scenario: "begins-once", breaks: "expectation" },
   "begins-before-committed": { scenario: "begins-once", breaks: "expectation" },

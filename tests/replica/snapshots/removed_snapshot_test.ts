@@ -20,7 +20,7 @@ function afterRemoval() {
     afterBytes: Infinity,
     termAt: () => 1,
     tell: ({ kind }) => told.push(kind),
-    answer() {},
+    respond() {},
   });
   const finish = () => {
     while (work.isUnderWay) work.slice(0, Infinity, () => false);

@@ -6,7 +6,7 @@ import { MembersError, Replica, type ReplicaEvent, type ReplicaRequest } from ".
 import { SnapshotSending } from "../../../src/replica/snapshots/snapshot_transfer.ts";
 import { SimDisk } from "../../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../../src/storage/data_directory.ts";
-import { appendRequest } from "../../raft/messages.ts";
+import { appendRequest, noop } from "../../raft/messages.ts";
 import { forgetfulStorage } from "../memory_storage.ts";
 import { configurationOf, raftOptionsOf } from "../options.ts";
 
@@ -393,6 +393,17 @@ Deno.test("a snapshot that is not what was announced is refused, told, and asked
   assert(node.replica.explanation().warnings?.[0]?.startsWith("it could not take the snapshot"));
   for (const piece of pieces) node.receive(2, piece);
   assertEquals([node.replica.view().lastApplied, node.replica.explanation().warnings], [101, undefined]);
+});
+
+Deno.test("a snapshot that conflicts with a committed but unapplied entry is rejected", () => {
+  const node = new Node([1, 2, 3]);
+  node.replica.isResting = true;
+  const entries = Array.from({ length: 102 }, (_, at) => noop(at + 1, 9));
+  node.receive(2, appendRequest({ term: 9, entries, leaderCommit: 102 }));
+  for (const chunk of someSnapshot()) node.receive(2, { ...chunk, term: 9 });
+  const { lastLogIndex, commitIndex, lastApplied } = node.replica.view();
+  assertEquals([lastLogIndex, commitIndex, lastApplied], [102, 102, 0]);
+  assert(node.told.includes("snapshotRefused"));
 });
 
 Deno.test("another leader's older snapshot takes the place of one that nobody sends any more", () => {
