@@ -79,11 +79,11 @@ export const MAX_ENDPOINT_NAME_BYTES = 32;
 export const MAX_LEVELS = 256;
 /** The longest reason in an explanation. */
 export const MAX_REASON_BYTES = 256;
-/** The longest word for the kind of an event in a SightResponse. */
+/** The longest word for the kind of an event in a StatusResponse. */
 export const MAX_EVENT_KIND_BYTES = 32;
-/** The most intervals that a SightResponse tells of. */
+/** The most intervals that a StatusResponse tells of. */
 export const MAX_PACES = 120;
-/** The most events that a SightResponse holds. */
+/** The most events that a StatusResponse holds. */
 export const MAX_EVENTS = 64;
 /** The most warnings in an explanation. */
 export const MAX_WARNINGS = 16;

@@ -85,7 +85,7 @@ class Client:
 
     def status(self):
         """The same, and how far its log has come."""
-        return self.ask("StatusRequest", {})
+        return self.ask("StatusRequest", {"includeActivity": False})
 
     def close(self):
         if self.connection is not None:
@@ -198,10 +198,14 @@ INTEGER, BOOL = range(2**53), (False, True)
 
 class Bytes(NamedTuple):
     """A byte string or a text with its length in front. The other types are Python's own: a range is an integer in it,
-    a number so many bytes, a tuple an enumeration, a dict a record, a list of one type up to 256 of that."""
+    a number so many bytes, a tuple an enumeration, a dict a record, [type, limit] a list."""
 
     lengths: range
     is_text: bool = False
+
+
+def integers(names):
+    return dict.fromkeys(names.split(), INTEGER)
 
 
 KEY, VALUE = Bytes(range(1, 2071)), Bytes(range(2**20 + 1))
@@ -223,16 +227,44 @@ REFUSAL = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTE
 
 ENVELOPE = {"transactionId": Bytes(range(65), is_text=True)}
 ENVELOPES = (ENVELOPE, {**ENVELOPE, "headers": Bytes(range(1, 129))})  # by the flags of the frame
-LEVELS = {"levels": [Bytes(range(65), is_text=True)]}
+LEVELS = {"levels": [Bytes(range(65), is_text=True), 256]}
+WORD, TEXT, PORT, MEMBER_ROLE = Bytes(range(33), True), Bytes(range(257), True), range(65536), ("voter", "learner")
+MEMBER = {
+    "id": INTEGER, "host": Bytes(range(256), True), "peerPort": PORT, "clientPort": PORT, "role": MEMBER_ROLE,
+    **integers("life admission"), "endpoints": [{"name": WORD, "port": PORT}, 8],
+}
+FOLLOWER = {
+    "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"), **integers("matchIndex silentMs"),
+}
+VOTE = {
+    "id": INTEGER, "answer": ("none", "granted", "refused"),
+    "refusal": ("none", "staleTerm", "alreadyVoted", "logBehind", "leaderAlive", "removed"),
+}
+STATUS = {
+    **NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE,
+    "roleReason": TEXT, **integers("roleMs leaderSilentMs durableIndex"),
+    "writeObstacle": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles"),
+    "configuration": {
+        **integers("index term"), "clusterUid": WORD, "hasAddresses": BOOL, "members": [MEMBER, 16], **LEVELS,
+    },
+    "isConfigurationCommitted": BOOL,
+    **integers("oldestWriteIndex oldestWriteMs waitingWrites readsUnconfirmed readsUnapplied"),
+    "followers": [FOLLOWER, 16], "transferTo": INTEGER, "votes": [VOTE, 16],
+    "electionTimeoutMs": INTEGER, "isOutOfTouch": BOOL,
+    "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
+    "traffic": [integers("id heartbeats entries elections snapshots others silentMs"), 16],
+    "paces": [integers("wallMs lastedMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],
+    "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER}, 64],
+}
 MESSAGES = {
     "PingRequest": (0x40, {}),
-    "StatusRequest": (0x41, {}),
+    "StatusRequest": (0x41, {"includeActivity": BOOL}),
     "GetRequest": (0x42, {"key": KEY, "mode": ("leader", "any", "stale")}),
     "PutRequest": (0x44, {**SESSION, "key": KEY, "value": VALUE}),
     "DeleteRequest": (0x45, {**SESSION, "key": KEY}),
     "HelloRequest": (0x4b, {**CLUSTER, **LEVELS, "token": Bytes(range(513), is_text=True)}),
     "PingResponse": (0x80, {**NODE, "leader": INTEGER}),
-    "StatusResponse": (0x81, {**NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE}),
+    "StatusResponse": (0x81, STATUS),
     "GetResponse": (0x82, {"found": BOOL, "value": VALUE, **AGE}),
     "PutResponse": (0x84, {"index": INTEGER}),
     "DeleteResponse": (0x85, {"index": INTEGER, "found": BOOL}),
@@ -281,7 +313,7 @@ def write(kind, value):
             raise ValueError(f"{len(data)} bytes, and not {kind.lengths.start} to {kind.lengths.stop - 1}")
         return write(kind.lengths, len(data)) + data
     if isinstance(kind, list):
-        return write(range(257), len(value)) + b"".join(write(kind[0], item) for item in value)
+        return write(INTEGER, len(value)) + b"".join(write(kind[0], item) for item in value)
     return value if isinstance(kind, int) else bytes([kind.index(value)])
 
 
@@ -298,7 +330,7 @@ def read(kind, stream):
         except UnicodeDecodeError:
             raise ProtocolError("invalidText") from None
     if isinstance(kind, list):
-        return [read(kind[0], stream) for _ in range(read_integer(stream, range(257), "limitExceeded"))]
+        return [read(kind[0], stream) for _ in range(read_integer(stream, range(kind[1] + 1), "limitExceeded"))]
     if isinstance(kind, int):
         return take(stream, kind)
     tag = take(stream, 1)[0]

@@ -28,6 +28,7 @@ import {
   VALUE,
 } from "./records.ts";
 import {
+  bool,
   bytes,
   fixedBytes,
   list,
@@ -76,8 +77,12 @@ export const READ_MODE: Schema<ReadMode> = oneOf(
 /** Who are you, and who leads? */
 export type PingRequest = { readonly type: "PingRequest" };
 
-/** How are you? */
-export type StatusRequest = { readonly type: "StatusRequest" };
+/** Requests the node's status report. */
+export type StatusRequest = {
+  readonly type: "StatusRequest";
+  /** Adds peer traffic, request rates and recent events, which can take many kilobytes. */
+  readonly includeActivity: boolean;
+};
 
 /** What is the value of this key? */
 export type GetRequest = {
@@ -130,12 +135,6 @@ export type TransferRequest = {
   readonly type: "TransferRequest";
   readonly to: number;
 };
-
-/** Tell what you know, and why you do what you do. */
-export type ExplainRequest = { readonly type: "ExplainRequest" };
-
-/** What have you seen lately, of yourself and of the others? */
-export type SightRequest = { readonly type: "SightRequest" };
 
 /**
  * "I mean this cluster": by name and by uid, each empty for any. It may stand in front of the first request of a
@@ -216,19 +215,17 @@ export type ClientRequest =
   | MembersRequest
   | ChangeMembersRequest
   | TransferRequest
-  | ExplainRequest
   | HelloRequest
   | ConsoleRequest
   | SubmitRequest
   | QueryRequest
   | SubscribeRequest
-  | UnsubscribeRequest
-  | SightRequest;
+  | UnsubscribeRequest;
 
 /** The requests of clients: number, name, fields. */
 export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
   PingRequest: { number: 0x40, schema: record(NO_FIELDS) },
-  StatusRequest: { number: 0x41, schema: record(NO_FIELDS) },
+  StatusRequest: { number: 0x41, schema: record({ includeActivity: bool }) },
   GetRequest: { number: 0x42, schema: record({ key: KEY, mode: READ_MODE }) },
   DataRequest: { number: 0x43, schema: record({ mode: READ_MODE }) },
   PutRequest: { number: 0x44, schema: record({ ...SESSION_FIELDS, key: KEY, value: VALUE }) },
@@ -250,7 +247,6 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
     ),
   },
   TransferRequest: { number: 0x49, schema: record({ to: varint }) },
-  ExplainRequest: { number: 0x4a, schema: record(NO_FIELDS) },
   HelloRequest: {
     number: 0x4b,
     schema: withOptional(
@@ -273,7 +269,6 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
     schema: withOptional(record({ question: QUESTION, machine: MACHINE }), "machine"),
   },
   UnsubscribeRequest: { number: 0x50, schema: record({ subscription: text({ max: MAX_LUID_BYTES }) }) },
-  SightRequest: { number: 0x51, schema: record(NO_FIELDS) },
   PutManyRequest: {
     number: 0x52,
     schema: record({ ...SESSION_FIELDS, pairs: list(PAIR, { max: MAX_PUTS_AT_ONCE }) }),

@@ -63,7 +63,7 @@ export type PingResponse = {
   readonly leader: number;
 };
 
-/** How the node is, and how much it holds. */
+/** One node's report of its own state. It needs no quorum. */
 export type StatusResponse = {
   readonly type: "StatusResponse";
   readonly node: number;
@@ -85,6 +85,49 @@ export type StatusResponse = {
   readonly machine?: string;
   /** The newest version of that machine that brought commands, as far as this node knows; absent for the first. */
   readonly machineVersion?: string;
+  /** Why it has this role, and for how long. */
+  readonly roleReason: string;
+  readonly roleMs: number;
+  /** How long ago it heard from that leader; 0 for a leader. */
+  readonly leaderSilentMs: number;
+  /** Up to here its log is on its disk. */
+  readonly durableIndex: number;
+  readonly writeObstacle: WriteObstacle;
+  /** The members as it knows them, committed or not. */
+  readonly configuration: Configuration;
+  readonly isConfigurationCommitted: boolean;
+  /** The oldest write that waits: its index, or 0 for none, and for how long; and how many wait. */
+  readonly oldestWriteIndex: number;
+  readonly oldestWriteMs: number;
+  readonly waitingWrites: number;
+  /** Reads that wait: for a leader to confirm that it leads, and for entries to be applied. */
+  readonly readsUnconfirmed: number;
+  readonly readsUnapplied: number;
+  /** Only a leader reports these. */
+  readonly followers: readonly FollowerReport[];
+  /** The node that a leader is handing over to, or 0. */
+  readonly transferTo: number;
+  /** Only a node that stands for election reports these. */
+  readonly votes: readonly VoteReport[];
+  /** The longest election timeout of this node. A shorter silence is usual in an idle cluster. */
+  readonly electionTimeoutMs: number;
+  /** Whether it has not known for long what is committed, so that it can serve no linearizable read. */
+  readonly isOutOfTouch: boolean;
+  /** Problems of this node that need attention, in words that follow "node 1: ". */
+  readonly warnings?: readonly string[];
+  /** The index of its newest snapshot; 0 if there is none. */
+  readonly snapshotIndex: number;
+  /** The first entry that its log still has. */
+  readonly firstLogIndex: number;
+  /** Staleness bound of a local read, as in {@linkcode AgeFields}. */
+  readonly isAgeKnown: boolean;
+  readonly ageMs: number;
+  /** Message counts per peer. This and the next two lists are empty unless the request sets `includeActivity`. */
+  readonly traffic: readonly TrafficReport[];
+  /** The last ten minutes, the oldest interval first. */
+  readonly paces: readonly PaceReport[];
+  /** The oldest first. */
+  readonly events: readonly EventReport[];
 } & ClusterFields;
 
 /** The value of a key; an empty one if it was not found. */
@@ -155,50 +198,6 @@ export type TransferResponse = {
   readonly leader: number;
 };
 
-/** What a node knows, and why it does what it does. */
-export type ExplainResponse = {
-  readonly type: "ExplainResponse";
-  readonly node: number;
-  readonly role: RoleName;
-  /** Why it has this role, and for how long. */
-  readonly roleReason: string;
-  readonly roleMs: number;
-  readonly term: number;
-  readonly leader: number;
-  /** How long ago it heard from that leader; 0 for a leader. */
-  readonly leaderSilentMs: number;
-  readonly lastLogIndex: number;
-  /** Up to here its log is on its disk. */
-  readonly durableIndex: number;
-  readonly commitIndex: number;
-  readonly lastApplied: number;
-  readonly writeObstacle: WriteObstacle;
-  /** The members as it knows them, committed or not. */
-  readonly configuration: Configuration;
-  readonly isConfigurationCommitted: boolean;
-  /** The oldest write that waits: its index, or 0 for none, and for how long; and how many wait. */
-  readonly oldestWriteIndex: number;
-  readonly oldestWriteMs: number;
-  readonly waitingWrites: number;
-  /** Reads that wait: for a leader to confirm that it leads, and for entries to be applied. */
-  readonly readsUnconfirmed: number;
-  readonly readsUnapplied: number;
-  /** Only a leader reports these. */
-  readonly followers: readonly FollowerReport[];
-  /** The node that a leader is handing over to, or 0. */
-  readonly transferTo: number;
-  /** Only a node that stands for election reports these. */
-  readonly votes: readonly VoteReport[];
-  /** The longest election timeout of this node. A shorter silence is usual in an idle cluster. */
-  readonly electionTimeoutMs: number;
-  /** Whether it has not known for long what is committed, so that it can serve no linearizable read. */
-  readonly isOutOfTouch: boolean;
-  /** Problems of this node that need attention, in words that follow "node 1: ". */
-  readonly warnings?: readonly string[];
-  /** The name of its state machine; absent for the key-value store. */
-  readonly machine?: string;
-};
-
 /** The node belongs to the cluster that was meant, which is this one. */
 export type HelloResponse = {
   readonly type: "HelloResponse";
@@ -248,21 +247,6 @@ export type SubscribeResponse = {
 /** The subscription has ended, if there was one. */
 export type UnsubscribeResponse = { readonly type: "UnsubscribeResponse" };
 
-/** What a node has seen lately, of itself and of the others. */
-export type SightResponse = {
-  readonly type: "SightResponse";
-  readonly node: number;
-  /** The index of its newest snapshot; 0 if there is none. */
-  readonly snapshotIndex: number;
-  /** The first entry that its log still has. */
-  readonly firstLogIndex: number;
-  readonly traffic: readonly TrafficReport[];
-  /** The last ten minutes, the oldest interval first. */
-  readonly paces: readonly PaceReport[];
-  /** The oldest first. */
-  readonly events: readonly EventReport[];
-} & AgeFields;
-
 /** Any response to a client, told apart by `type`. */
 export type ClientResponse =
   | PingResponse
@@ -276,14 +260,12 @@ export type ClientResponse =
   | SnapshotResponse
   | MembersResponse
   | TransferResponse
-  | ExplainResponse
   | HelloResponse
   | ConsoleResponse
   | SubmitResponse
   | QueryResponse
   | SubscribeResponse
   | UnsubscribeResponse
-  | SightResponse
   | ErrorResponse;
 
 /** The responses to clients: number, name, fields. */
@@ -308,9 +290,35 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         ...CLUSTER_FIELDS,
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
         machineVersion: text({ max: MAX_VERSION_BYTES }),
+        roleReason: text({ max: MAX_REASON_BYTES }),
+        roleMs: varint,
+        leaderSilentMs: varint,
+        durableIndex: varint,
+        writeObstacle: WRITE_OBSTACLE,
+        configuration: CONFIGURATION,
+        isConfigurationCommitted: bool,
+        oldestWriteIndex: varint,
+        oldestWriteMs: varint,
+        waitingWrites: varint,
+        readsUnconfirmed: varint,
+        readsUnapplied: varint,
+        followers: list(FOLLOWER_REPORT, { max: MAX_MEMBERS }),
+        transferTo: varint,
+        votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
+        electionTimeoutMs: varint,
+        isOutOfTouch: bool,
+        warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
+        snapshotIndex: varint,
+        firstLogIndex: varint,
+        isAgeKnown: bool,
+        ageMs: varint,
+        traffic: list(TRAFFIC_REPORT, { max: MAX_MEMBERS }),
+        paces: list(PACE_REPORT, { max: MAX_PACES }),
+        events: list(EVENT_REPORT, { max: MAX_EVENTS }),
       }),
       "machine",
       "machineVersion",
+      "warnings",
     ),
   },
   GetResponse: { number: 0x82, schema: record({ found: bool, value: VALUE, ...AGE_FIELDS }) },
@@ -345,41 +353,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     }),
   },
   TransferResponse: { number: 0x8a, schema: record({ leader: varint }) },
-  ExplainResponse: {
-    number: 0x8b,
-    schema: withOptional(
-      record({
-        node: varint,
-        role: ROLE,
-        roleReason: text({ max: MAX_REASON_BYTES }),
-        roleMs: varint,
-        term: varint,
-        leader: varint,
-        leaderSilentMs: varint,
-        lastLogIndex: varint,
-        durableIndex: varint,
-        commitIndex: varint,
-        lastApplied: varint,
-        writeObstacle: WRITE_OBSTACLE,
-        configuration: CONFIGURATION,
-        isConfigurationCommitted: bool,
-        oldestWriteIndex: varint,
-        oldestWriteMs: varint,
-        waitingWrites: varint,
-        readsUnconfirmed: varint,
-        readsUnapplied: varint,
-        followers: list(FOLLOWER_REPORT, { max: MAX_MEMBERS }),
-        transferTo: varint,
-        votes: list(VOTE_REPORT, { max: MAX_MEMBERS }),
-        electionTimeoutMs: varint,
-        isOutOfTouch: bool,
-        warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
-        machine: text({ max: MAX_MACHINE_NAME_BYTES }),
-      }),
-      "warnings",
-      "machine",
-    ),
-  },
   HelloResponse: {
     number: 0x8c,
     schema: withOptional(record({ node: varint, ...CLUSTER_FIELDS, levels: LEVELS }), "levels"),
@@ -414,18 +387,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
     }),
   },
   UnsubscribeResponse: { number: 0x91, schema: record({}) },
-  SightResponse: {
-    number: 0x92,
-    schema: record({
-      node: varint,
-      snapshotIndex: varint,
-      firstLogIndex: varint,
-      ...AGE_FIELDS,
-      traffic: list(TRAFFIC_REPORT, { max: MAX_MEMBERS }),
-      paces: list(PACE_REPORT, { max: MAX_PACES }),
-      events: list(EVENT_REPORT, { max: MAX_EVENTS }),
-    }),
-  },
   PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_AT_ONCE }) }) },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

@@ -28,8 +28,6 @@ const ROLE_FOR: Readonly<Record<ClientRequest["type"], Role>> = {
   HelloRequest: "read",
   PingRequest: "read",
   StatusRequest: "read",
-  ExplainRequest: "read",
-  SightRequest: "read",
   MembersRequest: "read",
   UnsubscribeRequest: "read",
   GetRequest: "read",

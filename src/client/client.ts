@@ -10,7 +10,6 @@ import {
   type ClientResponse,
   type ClientResponseOf,
   type ConsoleResponse,
-  type ExplainResponse,
   MAX_COMMAND_BYTES,
   MAX_QUESTION_BYTES,
   type Member,
@@ -18,7 +17,6 @@ import {
   type MembersResponse,
   type PingResponse,
   type ReadMode,
-  type SightResponse,
   type SnapshotResponse,
   type StatusResponse,
 } from "../../packraft/mod.ts";
@@ -48,6 +46,7 @@ import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
 
+const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
 const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean" };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
@@ -288,20 +287,6 @@ export class RpcClient {
     return { leader: expected(response, "TransferResponse").leader };
   }
 
-  /** Asks the first node that answers what it knows, and why it acts as it does. */
-  async explain(options?: CallOptions): Promise<ExplainResponse> {
-    validateOptions("explain()", options, CALL_OPTIONS);
-    const [response] = await this.#read({ type: "ExplainRequest" }, options);
-    return expected(response, "ExplainResponse");
-  }
-
-  /** Asks the first node that answers what it has seen lately: messages, and what happened. */
-  async sight(options?: CallOptions): Promise<SightResponse> {
-    validateOptions("sight()", options, CALL_OPTIONS);
-    const [response] = await this.#read({ type: "SightRequest" }, options);
-    return expected(response, "SightResponse");
-  }
-
   /** Asks the first node that answers who it is. */
   async ping(options?: CallOptions): Promise<PingResponse> {
     validateOptions("ping()", options, CALL_OPTIONS);
@@ -309,10 +294,13 @@ export class RpcClient {
     return expected(response, "PingResponse");
   }
 
-  /** Asks the first node that answers for its status. */
-  async status(options?: CallOptions): Promise<StatusResponse> {
-    validateOptions("status()", options, CALL_OPTIONS);
-    const [response] = await this.#read({ type: "StatusRequest" }, options);
+  /** The status report of the first node that responds. `includeActivity` adds traffic, request rates and events. */
+  async status(options?: CallOptions & { readonly includeActivity?: boolean }): Promise<StatusResponse> {
+    validateOptions("status()", options, STATUS_OPTIONS);
+    const [response] = await this.#read({
+      type: "StatusRequest",
+      includeActivity: options?.includeActivity === true,
+    }, options);
     return expected(response, "StatusResponse");
   }
 

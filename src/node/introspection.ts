@@ -36,7 +36,6 @@ export function insideOf(
     config,
     clusterId: config.clusterId,
     now: () => timers.now(),
-    hostFacts,
     uptimeMs: () => hostFacts().uptimeMs,
     links: () => links.reports(),
     lostMessageCount: () => links.lostMessageCount,

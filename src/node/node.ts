@@ -284,8 +284,10 @@ export class Node {
       return this.#answerAfterFlush(asker, this.#consoleDoor.handle(asker, request));
     }
     this.#narrator.asked(asker, request);
-    if (request.type !== "SightRequest") return this.#replica.request(asker, request);
-    this.#clientListener.completeRequest(asker, [this.#sightings.report(this.#replica.view())]);
+    if (request.type !== "StatusRequest" || !request.includeActivity) {
+      return this.#replica.request(asker, request);
+    }
+    this.#clientListener.completeRequest(asker, [{ ...this.#replica.status(), ...this.#sightings.report() }]);
   };
 
   #answerAfterFlush(asker: ClientAsker, answer: () => ClientResponse): void {

@@ -14,7 +14,13 @@
  *
  * @module
  */
-import { type ClientResponseOf, encodeTimeStamp, type Entry, type PeerMessage } from "../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponseOf,
+  encodeTimeStamp,
+  type Entry,
+  type PeerMessage,
+} from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import {
   type ChunkToStore,
@@ -29,7 +35,6 @@ import {
 } from "../raft/mod.ts";
 import type { EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_throttle.ts";
-import type { ReplicaRequest } from "./requests/request_context.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
@@ -233,7 +238,7 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
    * A client's request, to be answered through {@linkcode ReplicaOutput.respond}. This copies whatever it keeps of the
    * request before it returns.
    */
-  request(asker: Asker, request: ReplicaRequest): void {
+  request(asker: Asker, request: ClientRequest): void {
     this.#requests.handle(asker, request);
   }
 
@@ -250,9 +255,9 @@ export class Replica<Asker = string, State extends ReplicatedState = ReplicatedS
     this.#raft.step({ kind: "newState", role });
   }
 
-  /** What this node knows, and why it does what it does. */
-  explanation(): ClientResponseOf<"ExplainResponse"> {
-    return this.#requests.explanation();
+  /** The status report, without the activity lists, which the node adds. */
+  status(): ClientResponseOf<"StatusResponse"> {
+    return this.#requests.status();
   }
 
   /** The requests that wait for an answer. */

@@ -53,14 +53,14 @@ export interface JoinOptions {
  * @internal
  */
 export interface JoiningClient {
-  /** The name of the cluster, and its uid; that is empty until the node knows it. */
+  /** One node's view of its cluster, available without a leader. The uid is empty until it is committed. */
   status(
     options: { readonly timeoutMs: number },
-  ): Promise<{ readonly clusterId: string; readonly clusterUid: string }>;
+  ): Promise<
+    { readonly clusterId: string; readonly clusterUid: string; readonly configuration: Configuration }
+  >;
   /** The members as the leader knows them. */
   members(options: { readonly timeoutMs: number }): Promise<Configuration & { readonly leader: number }>;
-  /** The members as the node that answers knows them, whether it leads or not. */
-  explain(options: { readonly timeoutMs: number }): Promise<{ readonly configuration: Configuration }>;
 }
 
 /**
@@ -122,7 +122,7 @@ async function waitForMembership(
       tell(`goes on with what its data directory says: ${members}`);
       return undefined;
     } else {
-      const report = await ask(() => client.explain(ATTEMPT));
+      const report = await ask(() => client.status(ATTEMPT));
       if (typeof report !== "string" && hasMember(report.configuration, node, "voter")) {
         return report.configuration;
       }

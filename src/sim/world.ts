@@ -55,7 +55,10 @@ export interface WorldOptions {
 /** Many times what the busiest cluster of the drawn settings does. */
 const MAX_EVENTS_PER_SECOND = 200_000;
 
-const INQUIRIES = ["StatusRequest", "MembersRequest", "ExplainRequest", "SightRequest"] as const;
+const INQUIRIES = [{ type: "StatusRequest", includeActivity: false }, { type: "MembersRequest" }, {
+  type: "StatusRequest",
+  includeActivity: true,
+}] as const;
 
 export class World implements MachineWorld, ClientWorld, MembershipWorld, SoundnessWorld, DirectoriesWorld {
   readonly queue = new EventQueue();
@@ -248,7 +251,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       case "stop":
         return this.machine(fault.node).stop();
       case "inquiry":
-        return INQUIRIES.forEach((type) => this.ask(0, fault.node, { type }, () => {}));
+        return INQUIRIES.forEach((request) => this.ask(0, fault.node, request, () => {}));
       case "powerCut":
         return this.machine(fault.node).cutPower();
       case "cutInOperation":

@@ -58,8 +58,12 @@ Deno.test("each role may do what the ones before it may, and what is its own", (
       who.name
     );
   const key = bytes("k");
-  for (const type of ["PingRequest", "StatusRequest", "ExplainRequest", "MembersRequest"] as const) {
-    assertEquals(allowed({ type }), ["reader", "writer", "admin"]);
+  for (const type of ["PingRequest", "StatusRequest", "MembersRequest"] as const) {
+    assertEquals(allowed(type === "StatusRequest" ? { type, includeActivity: true } : { type }), [
+      "reader",
+      "writer",
+      "admin",
+    ]);
   }
   assertEquals(allowed({ type: "GetRequest", key, mode: "leader" }), ["reader", "writer", "admin"]);
   assertEquals(allowed({ type: "SubscribeRequest", question: bytes("?") }), ["reader", "writer", "admin"]);

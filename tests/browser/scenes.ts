@@ -4,9 +4,8 @@
  * @module
  */
 import type { PaceReport, TrafficReport } from "../../packraft/mod.ts";
-import type { SightResponse } from "../../src/client/mod.ts";
+import type { StatusResponse } from "../../src/client/mod.ts";
 import type { NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
-import type { NodeAnswer } from "../../src/diagnostics/overview/polled_node.ts";
 import type { Picture } from "../../src/diagnostics/overview/overview.ts";
 import { ASKING, follower, leader, report, UNANSWERED } from "../diagnostics/explain/node_reports.ts";
 import { answer, picture } from "../diagnostics/overview/responses.ts";
@@ -15,7 +14,7 @@ import { answer, picture } from "../diagnostics/overview/responses.ts";
 export interface Scene {
   readonly name: string;
   readonly verdict: string;
-  readonly answers: (second: number) => readonly NodeAnswer[];
+  readonly answers: (second: number) => readonly StatusResponse[];
 }
 
 const NOW_MS = Date.UTC(2026, 4, 20, 9, 30);
@@ -104,8 +103,8 @@ function seen(
   report: NodeReport,
   second: number,
   talksTo: readonly number[],
-  sight: Partial<SightResponse> = {},
-): NodeAnswer {
+  sight: Partial<StatusResponse> = {},
+): StatusResponse {
   const isLeader = report.role === "leader";
   return answer(report, {
     snapshotIndex: 30_000,

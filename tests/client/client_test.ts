@@ -25,6 +25,7 @@ import {
   TimeoutError,
   UnreachableError,
 } from "../../src/client/mod.ts";
+import { report } from "../diagnostics/explain/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "./fake_server.ts";
 import { getStale, readAll } from "./raw_reads.ts";
 
@@ -103,23 +104,7 @@ netTest(
         case "PingRequest":
           return { type: "PingResponse", node: 2, role: "follower", leader: 1 };
         default:
-          return {
-            type: "StatusResponse",
-            node: 2,
-            role: "leader",
-            term: 3,
-            lastLogIndex: 9,
-            commitIndex: 8,
-            lastApplied: 7,
-            leader: 2,
-            clusterId: "drafty",
-            clusterUid: "",
-            version: "0.1.0",
-            uptimeMs: 60_000,
-            keyCount: 3,
-            dataBytes: 300,
-            freeBytes: 4_000_000,
-          };
+          return report(2, { commitIndex: 8 });
       }
     });
     using client = clientOf([server]);

@@ -49,7 +49,7 @@ Deno.test({
     await using all = new Servers();
     const leader = all.serve(() => FOUND_NOTHING);
     const follower = all.serve(({ type }) =>
-      type === "ExplainRequest" ? explanationWith(leader.address) : leader.redirectTo()
+      type === "StatusRequest" ? explanationWith(leader.address) : leader.redirectTo()
     );
     using client = clientOf("secret", follower);
     await client.get("a");
@@ -65,7 +65,7 @@ Deno.test({
     await using all = new Servers();
     const stranger = all.serve(() => FOUND_NOTHING);
     const follower = all.serve(({ type }) =>
-      type === "ExplainRequest" ? explanationWith() : stranger.redirectTo()
+      type === "StatusRequest" ? explanationWith() : stranger.redirectTo()
     );
     const leader = all.serve(() => FOUND_NOTHING);
     using client = clientOf("secret", follower, leader);
@@ -112,7 +112,7 @@ Deno.test({
       explanationWith(),
     ];
     const follower = all.serve(({ type }) =>
-      type === "ExplainRequest" ? failures.shift() ?? explanationWith(leader.address) : leader.redirectTo()
+      type === "StatusRequest" ? failures.shift() ?? explanationWith(leader.address) : leader.redirectTo()
     );
     using client = clientOf("secret", follower);
     await client.get("a", { timeoutMs: 60_000 });
@@ -146,7 +146,7 @@ Deno.test({
     await using all = new Servers();
     const host = "192.0.2.1";
     const follower = all.serve(({ type }) =>
-      type === "ExplainRequest"
+      type === "StatusRequest"
         ? explanationWith({ host, port: 1 })
         : { type: "RedirectResponse", leader: 1, host, clientPort: 1 }
     );

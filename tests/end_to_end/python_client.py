@@ -31,7 +31,10 @@ def vectors(path):
         if name == "HelloRequest":
             fields.setdefault("token", "")
         if name == "StatusResponse":
-            fields = {"machine": "", "machineVersion": "", **fields}
+            fields = {"machine": "", "machineVersion": "", "warnings": [], **fields}
+            fields["configuration"].setdefault("levels", [])
+            for member in fields["configuration"]["members"]:
+                member.setdefault("endpoints", [])
         if drafty.encode(name, envelope, fields) != frame:
             problems.append(f"{name}, {vector['name']}: encoded otherwise")
         if drafty.decode(io.BytesIO(frame)) != (name, envelope, fields):
@@ -50,7 +53,7 @@ def vectors(path):
 
 
 def with_bytes(value):
-    return bytes.fromhex(value["hex"]) if isinstance(value, dict) else value
+    return bytes.fromhex(value["hex"]) if isinstance(value, dict) and "hex" in value else value
 
 
 def failures(*servers):

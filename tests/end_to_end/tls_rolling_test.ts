@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { selfCommandOf } from "../../bench/self_command.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { type ExplainResponse, RpcClient, type TlsOptions } from "../../src/client/mod.ts";
+import { RpcClient, type StatusResponse, type TlsOptions } from "../../src/client/mod.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 
@@ -103,10 +103,10 @@ class Rolling implements AsyncDisposable {
     await this.#moreWrites();
   }
 
-  async #reports(): Promise<ExplainResponse[]> {
+  async #reports(): Promise<StatusResponse[]> {
     const reports = this.#cluster.servers.map(async (server) => {
       using client = new RpcClient({ servers: [server], timeoutMs: 1_000, tls: this.#tls });
-      return await client.explain().catch(() => []);
+      return await client.status().catch(() => []);
     });
     return (await Promise.all(reports)).flat();
   }

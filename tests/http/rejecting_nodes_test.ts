@@ -2,10 +2,9 @@
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { statusTable } from "../../src/cli/commands/cluster/status_command.ts";
 import { connect, RpcClient, UnreachableError } from "../../src/client/mod.ts";
-import { clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
+import { ClusterPoller, clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../src/diagnostics/explain/explanation.ts";
 import { clusterStatuses, statusesOf } from "../../src/diagnostics/explain/node_status.ts";
-import { AskedNode } from "../../src/diagnostics/overview/polled_node.ts";
 import { pictureOf } from "../../src/diagnostics/overview/overview_builder.ts";
 import { PatientTime, SocketTime } from "../client/fake_time.ts";
 import { testOnLoopback } from "../node/loopback.ts";
@@ -64,19 +63,17 @@ testOnLoopback("a leader or follower that rejects the token is not shown as down
     const reports = await clusterReports(targets, options);
     assertNotMatch(explainCluster(reports).join(" "), /not answer at|is gone|have to reach/);
 
-    const statuses = await statusesOf(reports, options);
+    const statuses = statusesOf(reports);
     assertEquals(statuses.map(({ rejection }) => rejection), expected);
     assert(statuses.every(({ reachable }) => reachable));
     assertStringIncludes(statusTable(statuses, { columns: 200, isColourful: false }), "token rejected");
 
-    const nodes = targets.map((target) =>
-      cleanup.adopt(new AskedNode(target, options), (node) => node.close())
-    );
-    await Promise.all(nodes.map((node) => node.ask()));
-    const dashboard = pictureOf(nodes, { atMs: 0, wallMs: 0, configured: [1, 2], earlier: [] });
+    using poller = new ClusterPoller(targets, { ...options, live: true });
+    const polled = await poller.poll();
+    const dashboard = pictureOf(polled, { atMs: 0, wallMs: 0 });
     assertEquals(dashboard.nodes.map(({ rejection }) => rejection), expected);
     // A busy machine can cause an election at any time.
-    const leader = nodes[accepting - 1]?.answer?.report.leader;
+    const leader = polled.reports[0]?.leader;
     assertEquals([dashboard.leader, dashboard.verdict.mood], [leader, leader === 0 ? "down" : "uneasy"]);
   }
 });

@@ -83,7 +83,7 @@ testOnLoopback(
     const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
     const end = await (await fixture.start("right", { members, machine: faulty })).ended;
     assertEquals([end.error?.code, await fixture.roleOfNew()], ["diverged", "learner"]);
-    const warnings = async () => (await client.explain()).warnings ?? [];
+    const warnings = async () => (await client.status()).warnings ?? [];
     assertMatch(
       `${await warnings()}`,
       /^it has told node 2 to stop: that state differs .* since entry \d+$/,
@@ -227,9 +227,15 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
   const config = parseClusterConfig(toml, "shop.toml");
   const uids = ["", "", "cd".repeat(16)];
   const join = {
-    status: () => Promise.resolve({ clusterId: config.clusterId, clusterUid: uids.shift() ?? "" }),
+    status: () =>
+      Promise.resolve({
+        clusterId: config.clusterId,
+        clusterUid: uids.shift() ?? "",
+        get configuration() {
+          return fail("read the members of an unverified cluster");
+        },
+      }),
     members: () => fail("it asks a stranger for the members"),
-    explain: () => fail("it asks a stranger for the members"),
   };
   await assertRejects(
     () => fixture.start("new", { config, join }),
@@ -329,14 +335,14 @@ testOnLoopback("a leader does not log its own name for a level while a member ha
   const canary = await fixture.startFirst({ levels: ["2.0-rc1"] });
   await client.submit("1"); // the leader, whichever it is, has heard the other
   await pause(1_000); // it would raise the level within an election timeout
-  assertEquals((await client.explain()).configuration.levels, undefined);
+  assertEquals((await client.status()).configuration.levels, undefined);
 
   await canary.stop();
   await fixture.startFirst({ levels: ["2.0"] });
   await eventually(
     "the level to rise",
     30_000,
-    async () => `${(await client.explain()).configuration.levels}` === "2.0",
+    async () => `${(await client.status()).configuration.levels}` === "2.0",
   );
   await second.stop();
   assertEquals((await second.ended).error, undefined);

@@ -310,7 +310,6 @@ testOnLoopback("whatever a machine says of its size, the node tells its status a
     figure = given;
     const { dataBytes, keyCount } = await fixture.client.status();
     assertEquals([dataBytes, keyCount], [expected, expected]);
-    await fixture.client.explain();
   }
 });
 

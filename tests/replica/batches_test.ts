@@ -68,8 +68,8 @@ Deno.test("explain counts the writes that gather", () => {
   const fixture = new Fixture([1, 2, 3]);
   fixture.leadSettled();
   putEach(fixture, 1, 2, 3, 4);
-  const answer = fixture.ask("e", { type: "ExplainRequest" });
-  assertEquals(answer?.type === "ExplainResponse" && answer.waitingWrites, 4);
+  const answer = fixture.ask("e", { type: "StatusRequest", includeActivity: false });
+  assertEquals(answer?.type === "StatusResponse" && answer.waitingWrites, 4);
 });
 
 /** What was done with a batch and its disk, in order. */

@@ -148,7 +148,7 @@ Deno.test("an idle cluster follows a clock jump and its correction, and reports 
     jumps.map(({ direction, fromMs, toMs }) => [direction, Math.round((toMs - fromMs) / DAY_MS)]),
     [["forward", 365], ["back", -365]],
   );
-  assertEquals(replica.explanation().warnings, jumps.map(formatClockJump));
+  assertEquals(replica.status().warnings, jumps.map(formatClockJump));
   assertEquals(replica.view().lastLogIndex, before + 2);
 });
 

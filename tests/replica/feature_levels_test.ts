@@ -66,7 +66,7 @@ Deno.test("a command above the cluster's level is refused, with the version that
   const refusal =
     "failedPrecondition: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
   assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
-  assertEquals(replica.explanation().warnings, [
+  assertEquals(replica.status().warnings, [
     "it refuses the new commands of levelled 0.2.0 until that version runs on node 2",
   ]);
   hear(1);

@@ -3,9 +3,15 @@
  *
  * @module
  */
-import { allSinglesOf, type ClientResponse, type PeerMessage, type ReadMode } from "../../packraft/mod.ts";
+import {
+  allSinglesOf,
+  type ClientRequest,
+  type ClientResponse,
+  type PeerMessage,
+  type ReadMode,
+} from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
-import { type NewsStream, Replica, type ReplicaEvent, type ReplicaRequest } from "../../src/replica/mod.ts";
+import { type NewsStream, Replica, type ReplicaEvent } from "../../src/replica/mod.ts";
 import { displacedError, StorageBlockedError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
@@ -126,7 +132,7 @@ export class Fixture {
   }
 
   /** Asks, and returns the first response if there is one already. */
-  ask(luid: string, request: ReplicaRequest): ClientResponse | undefined {
+  ask(luid: string, request: ClientRequest): ClientResponse | undefined {
     this.replica.request(luid, request);
     this.replica.flush();
     return this.answers.get(luid)?.[0];

@@ -1,6 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import type { ClientResponse } from "../../packraft/mod.ts";
-import type { ReplicaRequest } from "../../src/replica/mod.ts";
+import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { Fixture } from "./fixture.ts";
 import { appendRequest } from "./options.ts";
 
@@ -140,7 +139,7 @@ Deno.test("request() keeps nothing of the bytes that it is given: they may be ov
     const { written } = encoder.encodeInto(text, recall.subarray(offset));
     return recall.subarray(offset, offset + written);
   };
-  const ask = (luid: string, request: ReplicaRequest) => {
+  const ask = (luid: string, request: ClientRequest) => {
     fixture.replica.request(luid, request);
     recall.fill(0xee);
   };

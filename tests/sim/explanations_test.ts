@@ -19,7 +19,7 @@ const BROKEN_WORDS =
 
 function reportsOf(world: World, earlier: readonly NodeReport[]): ClusterReports {
   const addressOf = (node: number) => ({ host: "sim", port: addressAt(world.machine(node).port).clientPort });
-  const reports = world.machines.flatMap(({ replica }) => replica?.explanation() ?? []);
+  const reports = world.machines.flatMap(({ replica }) => replica?.status() ?? []);
   return {
     reports,
     earlier,

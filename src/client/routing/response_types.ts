@@ -26,8 +26,6 @@ const ANSWERS: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> =
   MembersRequest: "MembersResponse",
   ChangeMembersRequest: "MembersResponse",
   TransferRequest: "TransferResponse",
-  ExplainRequest: "ExplainResponse",
-  SightRequest: "SightResponse",
   ConsoleRequest: "ConsoleResponse",
 };
 
@@ -37,8 +35,6 @@ const ANY_NODE: ReadonlySet<ClientRequest["type"]> = new Set([
   "PingRequest",
   "StatusRequest",
   "SnapshotRequest",
-  "ExplainRequest",
-  "SightRequest",
   "ConsoleRequest",
   "SubscribeRequest",
   "UnsubscribeRequest",

@@ -135,9 +135,9 @@ export class Servers {
 
   /** Asks a server for the members, because it has named one as the leader that is new to this client. */
   learnMembers(server: ServerAddress, leftMs: number, ended: () => void): void {
-    this.attempt(server, { type: "ExplainRequest" }, leftMs, (outcome) => {
+    this.attempt(server, { type: "StatusRequest", includeActivity: false }, leftMs, (outcome) => {
       const response = outcome.kind === "answered" ? outcome.responses.at(-1) : undefined;
-      const members = response?.type === "ExplainResponse" ? response.configuration.members : [];
+      const members = response?.type === "StatusResponse" ? response.configuration.members : [];
       for (const { host, clientPort } of members) this.#trusted.add(nameOf({ host, port: clientPort }));
       ended();
     });

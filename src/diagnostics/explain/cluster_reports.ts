@@ -5,15 +5,9 @@
  * @module
  */
 import type { ClientResponseOf, Configuration, Member } from "../../../packraft/mod.ts";
-import {
-  ClientError,
-  type ClientPlatform,
-  nameOf,
-  RpcClient,
-  type ServerAddress,
-  UnauthenticatedError,
-} from "../../client/mod.ts";
-import { findRejection, type Silence, silenceAt } from "./unreachable_reason.ts";
+import { type ClientError, nameOf, type ServerAddress, UnauthenticatedError } from "../../client/mod.ts";
+import { type Asking, type NodeResult, PolledNode, type PollOptions } from "./polled_node.ts";
+import type { Silence } from "./unreachable_reason.ts";
 
 /** A node to ask. Its id is unknown if only an address was given. */
 export interface Target {
@@ -22,7 +16,7 @@ export interface Target {
 }
 
 /** What a node reports about itself and the others. */
-export type NodeReport = ClientResponseOf<"ExplainResponse">;
+export type NodeReport = ClientResponseOf<"StatusResponse">;
 
 /** A node that does not answer, with the last address that was tried and the result. */
 export interface MissingNode extends Target {
@@ -44,56 +38,107 @@ export interface ClusterReports {
 }
 
 /** After this time, a healthy follower has the entries that its leader had before. */
-const CATCH_UP_MS = 200;
+export const CATCH_UP_MS = 200;
 /** How long to wait for a node. A silent one is not worth the whole timeout of a request. */
 export const MAX_WAIT_MS = 1_000;
 
-/** How nodes are asked. */
-export interface Asking {
-  /** How long each node has to answer. */
-  readonly timeoutMs: number;
-  /** How nodes are reached; by default as any client does. */
-  readonly platform?: ClientPlatform;
-  /** Who asks, for a cluster that wants to know. */
-  readonly token?: string;
-  /** Allows sending the token without TLS. */
-  readonly insecure?: boolean;
+/** Collects the status reports of a cluster, discovering its members from the reports. */
+export class ClusterPoller implements Disposable {
+  readonly #targets: readonly Target[];
+  readonly #options: PollOptions;
+  /** By address. */
+  readonly #nodes = new Map<string, PolledNode>();
+  #previous: readonly PollResult[] = [];
+
+  constructor(targets: readonly Target[], options: PollOptions) {
+    this.#targets = targets;
+    this.#options = options;
+  }
+
+  /** Polls the targets and all members. Wait for one poll to finish before starting the next. */
+  async poll(): Promise<ClusterReports> {
+    // Members from the previous poll keep the cluster visible when the targets go down.
+    const remembered = unknownMembers(this.#previous, this.#previous.slice(0, this.#targets.length));
+    const results = await this.#pollEach([...this.#targets, ...remembered]);
+    for (let next; (next = unknownMembers(results, results)).length > 0;) {
+      results.push(...await this.#pollEach(next));
+    }
+    const members = newestConfiguration(reportsOf(results))?.members;
+    const isRemoved = (target: Target) =>
+      remembered.includes(target) && members?.every(({ id }) => id !== target.node);
+    return this.#record(results.filter(({ target }) => !isRemoved(target)));
+  }
+
+  /** Polls only the nodes that responded last time, to avoid a second timeout. */
+  async refresh(): Promise<ClusterReports> {
+    return this.#record(
+      await Promise.all(
+        this.#previous.map((result) => result.report === undefined ? result : this.#pollOne(result.target)),
+      ),
+    );
+  }
+
+  /** The errors of the latest poll. */
+  get errors(): ClientError[] {
+    return this.#previous.flatMap(({ error }) => error ?? []);
+  }
+
+  [Symbol.dispose](): void {
+    this.#closeExcept([]);
+  }
+
+  #pollEach(targets: readonly Target[]): Promise<PollResult[]> {
+    return Promise.all(targets.map((target) => this.#pollOne(target)));
+  }
+
+  async #pollOne(target: Target): Promise<PollResult> {
+    const name = nameOf(target.address);
+    const node = this.#nodes.get(name) ?? new PolledNode(target.address, this.#options);
+    this.#nodes.set(name, node);
+    return { target, ...await node.poll() };
+  }
+
+  #record(results: readonly PollResult[]): ClusterReports {
+    const earlier = reportsOf(this.#previous);
+    this.#previous = results;
+    this.#closeExcept(results.map(({ target }) => nameOf(target.address)));
+    return { ...summarize(results), earlier, configured: this.#targets.flatMap(({ node }) => node ?? []) };
+  }
+
+  #closeExcept(names: readonly string[]): void {
+    for (const [name, node] of this.#nodes) {
+      if (names.includes(name)) continue;
+      node[Symbol.dispose]();
+      this.#nodes.delete(name);
+    }
+  }
 }
 
 /**
- * Asks all nodes at once, and then the members that they name.
+ * Polls a cluster for a single command or request.
  *
- * @throws {UnauthenticatedError} if no node knows the token
+ * @throws {UnauthenticatedError} if no node accepts the token
  */
-export async function clusterReports(
-  targets: readonly Target[],
-  asking: Asking,
-): Promise<ClusterReports> {
-  const asked: Target[] = [];
-  const answers: Answer[] = [];
-  for (let next = targets; next.length > 0; next = unknownMembers(answers, asked)) {
-    asked.push(...next);
-    answers.push(...await askAll(next, asking));
-  }
-  const answered = answers.filter(({ report }) => report !== undefined).map(({ target }) => target);
-  const first = reportsOf(answers);
-  const areLagging = first.some(hasLaggards);
+export async function clusterReports(targets: readonly Target[], asking: Asking): Promise<ClusterReports> {
+  using poller = new ClusterPoller(targets, asking);
+  let cluster = await poller.poll();
+  const areLagging = cluster.reports.some(hasLaggards);
   if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
-  // The wait for silent nodes has made the other reports old, and an election may have happened since.
-  const stale = answered.length > 0 && answered.length < answers.length;
-  const isAskedAgain = areLagging || stale;
-  const latest = isAskedAgain ? await askAll(answered, asking) : answers;
-  const reports = reportsOf(latest);
-  const refusal = answers.find(({ error }) => error instanceof UnauthenticatedError)?.error;
-  if (reports.length === 0 && refusal !== undefined) throw refusal;
+  // An election may have happened while waiting for unreachable nodes.
+  if (areLagging || poller.errors.length > 0) cluster = await poller.refresh();
+  const rejection = poller.errors.find((error) => error instanceof UnauthenticatedError);
+  if (cluster.reports.length === 0 && rejection !== undefined) throw rejection;
+  return cluster;
+}
+
+export function summarize(results: readonly PollResult[]): Omit<ClusterReports, "earlier" | "configured"> {
+  const reports = reportsOf(results);
   return {
     reports,
-    earlier: isAskedAgain ? first : [],
     answeredAt: new Map(
-      latest.flatMap(({ target, report }) => report ? [[report.node, target.address]] : []),
+      results.flatMap(({ target, report }) => report ? [[report.node, target.address]] : []),
     ),
-    unreachable: unreachableOf([...answers, ...latest], reports),
-    configured: targets.flatMap(({ node }) => node ?? []),
+    unreachable: unreachableOf(results, reports),
   };
 }
 
@@ -106,17 +151,9 @@ function hasLaggards({ followers, lastLogIndex }: NodeReport): boolean {
 }
 
 /** Requests the report of one node. The result has either the report or the error. */
-export async function fetchReport(
-  { address }: Target,
-  asking: Asking,
-): Promise<{ readonly report?: NodeReport; readonly error?: ClientError }> {
-  using client = new RpcClient({ ...asking, servers: [address], oneShot: true });
-  try {
-    return { report: await client.explain() };
-  } catch (error) {
-    if (error instanceof ClientError) return { error };
-    throw error;
-  }
+export async function fetchReport({ address }: Target, asking: Asking): Promise<NodeResult> {
+  using node = new PolledNode(address, asking);
+  return await node.fetch();
 }
 
 /** The newest configuration in these reports; undefined if there are no reports. */
@@ -125,42 +162,29 @@ export function newestConfiguration(reports: readonly NodeReport[]): Configurati
     .toSorted((a, b) => b.term - a.term || b.index - a.index)[0];
 }
 
-interface Answer {
+interface PollResult extends NodeResult {
   readonly target: Target;
-  readonly report: NodeReport | undefined;
-  /** Why there is no report. */
-  readonly silence?: Silence;
-  readonly error?: ClientError;
 }
 
-function askAll(targets: readonly Target[], asking: Asking): Promise<Answer[]> {
-  return Promise.all(targets.map(async (target) => {
-    const { report, error } = await fetchReport(target, asking);
-    if (error === undefined) return { target, report };
-    const silence = findRejection(error) ?? await silenceAt(target.address, asking.platform);
-    return { target, report, silence, error };
-  }));
-}
-
-/** The members that have not answered, and were not yet asked at the address in the newest configuration. */
-function unknownMembers(answers: readonly Answer[], asked: readonly Target[]): Target[] {
-  const reports = reportsOf(answers);
-  const names = new Set(asked.map(({ address }) => nameOf(address)));
-  return (newestConfiguration(reports)?.members ?? [])
+/** The members named in `results` that `polled` covers neither by a report nor by address. */
+function unknownMembers(results: readonly PollResult[], polled: readonly PollResult[]): Target[] {
+  const reports = reportsOf(polled);
+  const names = new Set(polled.map(({ target }) => nameOf(target.address)));
+  return (newestConfiguration(reportsOf(results))?.members ?? [])
     .filter(({ id }) => !reports.some(({ node }) => node === id))
     .map(targetOf)
     .filter(({ address }) => !names.has(nameOf(address)));
 }
 
 /** The reports, with only one for a node that answered at two addresses. */
-function reportsOf(answers: readonly Answer[]): NodeReport[] {
+function reportsOf(answers: readonly PollResult[]): NodeReport[] {
   const byNode = new Map(
     answers.flatMap(({ report }) => report === undefined ? [] : [[report.node, report]]),
   );
   return [...byNode.values()].sort((a, b) => a.node - b.node);
 }
 
-function unreachableOf(answers: readonly Answer[], reports: readonly NodeReport[]): MissingNode[] {
+function unreachableOf(answers: readonly PollResult[], reports: readonly NodeReport[]): MissingNode[] {
   const silences = new Map(answers.map(({ target, silence }) => [nameOf(target.address), silence]));
   const missing = (target: Target) => ({
     ...target,

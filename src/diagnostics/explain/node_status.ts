@@ -4,9 +4,8 @@
  * @module
  */
 import type { ClientResponseOf, Configuration, WriteObstacle } from "../../../packraft/mod.ts";
-import { ClientError, RpcClient, type ServerAddress, UnauthenticatedError } from "../../client/mod.ts";
+import { UnauthenticatedError } from "../../client/mod.ts";
 import {
-  type Asking,
   type ClusterReports,
   clusterReports,
   fetchReport,
@@ -16,6 +15,7 @@ import {
   type Target,
 } from "./cluster_reports.ts";
 import { silentFollowersOf } from "./cluster_view.ts";
+import type { Asking } from "./polled_node.ts";
 import { findRejection, isRejection, type Rejection, type Silence } from "./unreachable_reason.ts";
 
 /** The row of a node in the table. Unknown values are null; for an unreachable node these are all. */
@@ -53,40 +53,29 @@ export interface NodeStatus {
   readonly writeObstacle: WriteObstacle | null;
 }
 
-/** What a node reports about its process, its machine and its data. */
-type HostReport = ClientResponseOf<"StatusResponse">;
-
 /** The status of one node. Waits at most a second for it by default. */
 export async function statusOf(
   target: Target,
   asking: Asking = { timeoutMs: MAX_WAIT_MS },
 ): Promise<NodeStatus> {
-  const [{ report, error }, host] = await Promise.all([
-    fetchReport(target, asking),
-    hostReportOf(target.address, asking),
-  ]);
+  const { report, error } = await fetchReport(target, asking);
   if (error instanceof UnauthenticatedError) throw error;
   return report === undefined
     ? statusWithoutReport(target.node, error && findRejection(error))
-    : statusFrom(report, host, report.configuration);
+    : statusFrom(report, report.configuration);
 }
 
 /** The status of all members, and of the other given nodes that answer. */
 export async function clusterStatuses(targets: readonly Target[], asking: Asking): Promise<NodeStatus[]> {
-  return await statusesOf(await clusterReports(targets, asking), asking);
+  return statusesOf(await clusterReports(targets, asking));
 }
 
-/** The same for nodes whose reports are there already. Each is asked for the rest, such as the name of its cluster. */
-export async function statusesOf(
-  { reports, answeredAt, unreachable }: ClusterReports,
-  asking: Asking,
-): Promise<NodeStatus[]> {
+/** One row per node, sorted by id. */
+export function statusesOf({ reports, unreachable }: ClusterReports): NodeStatus[] {
   const configuration = newestConfiguration(reports);
-  const here = await Promise.all(reports.map(async (report) => {
-    const address = answeredAt.get(report.node);
-    const own = newestConfiguration(reports.filter((other) => !areStrangers(report, other)));
-    return statusFrom(report, address && await hostReportOf(address, asking), own);
-  }));
+  const here = reports.map((report) =>
+    statusFrom(report, newestConfiguration(reports.filter((other) => !areStrangers(report, other))))
+  );
   const away = unreachable.map(({ node, silence }) => (
     { ...statusWithoutReport(node, silence), member: membership(configuration, node) }
   )).filter(({ member }) => configuration === undefined || member !== null);
@@ -99,17 +88,6 @@ function areStrangers(a: NodeReport, b: NodeReport): boolean {
   return !uids.includes("") && uids[0] !== uids[1];
 }
 
-/** Undefined if the node does not answer in time. */
-async function hostReportOf(address: ServerAddress, asking: Asking): Promise<HostReport | undefined> {
-  using client = new RpcClient({ ...asking, servers: [address], oneShot: true });
-  try {
-    return await client.status();
-  } catch (error) {
-    if (error instanceof ClientError) return undefined;
-    throw error;
-  }
-}
-
 function statusWithoutReport(node: number | undefined, cause: Silence | undefined): NodeStatus {
   return {
     node: node ?? null,
@@ -120,7 +98,6 @@ function statusWithoutReport(node: number | undefined, cause: Silence | undefine
 
 function statusFrom(
   report: NodeReport,
-  host: HostReport | undefined,
   configuration: Configuration | undefined,
 ): NodeStatus {
   const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader, writeObstacle } = report;
@@ -128,8 +105,8 @@ function statusFrom(
     node,
     reachable: true,
     rejection: null,
-    cluster: host?.clusterId ?? null,
-    clusterUid: host === undefined || host.clusterUid === "" ? null : host.clusterUid,
+    cluster: report.clusterId,
+    clusterUid: report.clusterUid === "" ? null : report.clusterUid,
     member: membership(configuration, node),
     role,
     term,
@@ -138,14 +115,14 @@ function statusFrom(
     lastApplied,
     leader: leader === 0 ? null : leader,
     silentFollowers: role === "leader" ? silentFollowersOf(report).map(({ id }) => id) : null,
-    version: host?.version ?? null,
-    machine: host?.machine ?? null,
-    machineVersion: host?.machineVersion ?? null,
+    version: report.version,
+    machine: report.machine ?? null,
+    machineVersion: report.machineVersion ?? null,
     needsVersion: report.configuration.levels?.at(-1) ?? null,
-    uptimeMs: host?.uptimeMs ?? null,
-    keys: host === undefined ? null : keyCountOf(host),
-    bytes: host?.dataBytes ?? null,
-    freeBytes: host === undefined ? null : freeBytesOf(host, writeObstacle),
+    uptimeMs: report.uptimeMs,
+    keys: keyCountOf(report),
+    bytes: report.dataBytes,
+    freeBytes: freeBytesOf(report, writeObstacle),
     writeObstacle,
   };
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { ClusterWatcher, type ClusterWatcherOptions } from "./cluster_poller.ts";
+export { ClusterWatcher, type ClusterWatcherOptions } from "./cluster_watcher.ts";
 export type {
   Deafness,
   Happening,

@@ -11,8 +11,7 @@ import { explainCluster } from "../explain/explanation.ts";
 import { whyNotBegun } from "../explain/leaderless_explanation.ts";
 import { freeBytesOf, keyCountOf } from "../explain/node_status.ts";
 import { reasonText } from "../explain/phrases.ts";
-import { isRejection, type Silence, SILENCES } from "../explain/unreachable_reason.ts";
-import type { NodeAnswer } from "./polled_node.ts";
+import { isRejection, SILENCES } from "../explain/unreachable_reason.ts";
 import { pacesOf } from "./rates.ts";
 import type { Deafness, NodeDetails, NodePicture, Picture } from "./overview.ts";
 import { timelineOf } from "./timeline.ts";
@@ -21,41 +20,27 @@ import { verdictOn } from "./health.ts";
 /** An idle follower learns that it is current only from answers that go round, and is asked for few. */
 const USUAL_AGE_TIMEOUTS = 3;
 
-/** A node, and what it said: an `AskedNode` is one. */
-export interface Asked {
-  readonly target: Target;
-  readonly answer: NodeAnswer | undefined;
-  readonly silence: Silence;
-}
-
 export interface Moment {
   readonly atMs: number;
   readonly wallMs: number;
-  /** The ids of the nodes that were known from the start. */
-  readonly configured: readonly number[];
-  /** What the nodes reported a moment before. */
-  readonly earlier: readonly NodeReport[];
 }
 
 export function pictureOf(
-  asked: readonly Asked[],
-  { atMs, wallMs, configured, earlier }: Moment,
+  cluster: ClusterReports,
+  { atMs, wallMs }: Moment,
   advise?: ClusterAdviser,
 ): Picture {
-  const answers = new Map(
-    asked.flatMap(({ answer }) => answer === undefined ? [] : [[answer.report.node, answer]]),
-  );
-  const cluster = { ...reportsOf(asked, answers, configured), earlier };
+  const reports = new Map(cluster.reports.map((report) => [report.node, report]));
   const view = new ClusterView(cluster);
   const expected = view.leader === undefined ? 0 : view.expectedOf(view.leader);
   const missing = new Map(cluster.unreachable.map((one) => [one.node ?? 0, one]));
   const ids = new Set([
     ...view.configuration.members.map(({ id }) => id),
-    ...answers.keys(),
+    ...reports.keys(),
     ...missing.keys(),
   ]);
   const nodes = [...ids].sort((a, b) => a - b).map((node): NodePicture => {
-    const answer = answers.get(node);
+    const report = reports.get(node);
     const silent = missing.get(node);
     const member = view.memberOf(node);
     return {
@@ -63,21 +48,19 @@ export function pictureOf(
       ...addressOf(member, silent),
       member: member?.role ?? null,
       rejection: isRejection(silent?.silence) ? silent.silence : null,
-      silence: answer === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
-      report: answer === undefined
-        ? null
-        : detailsOf(answer, Math.max(0, expected - answer.report.lastLogIndex)),
+      silence: report === undefined ? SILENCES[silent?.silence ?? "silent"] : "",
+      report: report === undefined ? null : detailsOf(report, Math.max(0, expected - report.lastLogIndex)),
     };
   });
   // A leader that rejects the status request is known only through its followers.
   const leader = view.leader?.node ?? view.rejecting.find((node) => node === view.claim?.leader) ?? 0;
-  const [first] = answers.values();
-  const deafness = cluster.reports.flatMap((report) => deafnessOf(report, answers.get(report.node)));
+  const [first] = reports.values();
+  const deafness = cluster.reports.flatMap(deafnessOf);
   return {
     atMs,
     wallMs,
-    clusterId: first?.host.clusterId ?? "",
-    clusterUid: first?.host.clusterUid ?? "",
+    clusterId: first?.clusterId ?? "",
+    clusterUid: first?.clusterUid ?? "",
     verdict: whyNotBegun(view) === undefined
       ? verdictOn(nodes, leader, deafness)
       : { mood: "down", text: "Waiting for all members to start" },
@@ -86,29 +69,8 @@ export function pictureOf(
     sentences: explainCluster(cluster, advise),
     nodes,
     deafness,
-    paces: pacesOf([...answers.values()].map(({ sight }) => sight.paces), wallMs),
-    timeline: timelineOf([...answers.values()].map(({ sight }) => sight)),
-  };
-}
-
-function reportsOf(
-  asked: readonly Asked[],
-  answers: ReadonlyMap<number, NodeAnswer>,
-  configured: readonly number[],
-): Omit<ClusterReports, "earlier"> {
-  const reports = [...answers.values()].map(({ report }) => report).sort((a, b) => a.node - b.node);
-  const silent = asked.filter(({ target, answer }) =>
-    answer === undefined && (target.node === undefined ? reports.length === 0 : !answers.has(target.node))
-  );
-  return {
-    reports,
-    answeredAt: new Map(
-      asked.flatMap(({ target, answer }) =>
-        answer === undefined ? [] : [[answer.report.node, target.address]]
-      ),
-    ),
-    unreachable: silent.map(({ target, silence }) => ({ ...target, silence })),
-    configured,
+    paces: pacesOf(cluster.reports.map(({ paces }) => paces), wallMs),
+    timeline: timelineOf(cluster.reports),
   };
 }
 
@@ -119,7 +81,7 @@ function addressOf(member: Member | undefined, target: Target | undefined) {
   return { host, peerPort, clientPort, httpPort };
 }
 
-function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): NodeDetails {
+function detailsOf(report: NodeReport, lagEntries: number): NodeDetails {
   const { writeObstacle, readsUnconfirmed, readsUnapplied } = report;
   return {
     role: report.role,
@@ -127,32 +89,32 @@ function detailsOf({ report, host, sight }: NodeAnswer, lagEntries: number): Nod
     roleMs: report.roleMs,
     term: report.term,
     leader: report.leader,
-    version: host.version,
-    uptimeMs: host.uptimeMs,
+    version: report.version,
+    uptimeMs: report.uptimeMs,
     log: {
-      first: sight.firstLogIndex,
-      snapshot: sight.snapshotIndex,
+      first: report.firstLogIndex,
+      snapshot: report.snapshotIndex,
       applied: report.lastApplied,
       committed: report.commitIndex,
       durable: report.durableIndex,
       last: report.lastLogIndex,
     },
     lagEntries,
-    ageMs: sight.isAgeKnown ? sight.ageMs : null,
-    isOld: isLong(sight.ageMs, report) && sight.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
-    keyCount: keyCountOf(host),
-    dataBytes: host.dataBytes,
-    freeBytes: freeBytesOf(host, writeObstacle),
+    ageMs: report.isAgeKnown ? report.ageMs : null,
+    isOld: isLong(report.ageMs, report) && report.ageMs >= USUAL_AGE_TIMEOUTS * report.electionTimeoutMs,
+    keyCount: keyCountOf(report),
+    dataBytes: report.dataBytes,
+    freeBytes: freeBytesOf(report, writeObstacle),
     writeObstacle,
     waitingWrites: report.waitingWrites,
     waitingReads: readsUnconfirmed + readsUnapplied,
-    traffic: sight.traffic,
+    traffic: report.traffic,
     followers: report.followers,
   };
 }
 
 /** The nodes that this one should have heard by now: its leader, its followers, or those whose votes it wants. */
-function deafnessOf(report: NodeReport, answer?: NodeAnswer): Deafness[] {
+function deafnessOf(report: NodeReport): Deafness[] {
   const { node, role, leader, leaderSilentMs, votes } = report;
   if (role === "leader") {
     return silentFollowersOf(report).map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
@@ -163,8 +125,6 @@ function deafnessOf(report: NodeReport, answer?: NodeAnswer): Deafness[] {
       : [];
   }
   const unheard = votes.filter(({ answer }) => answer === "none").map(({ id }) => id);
-  return (answer?.sight.traffic ?? []).filter((traffic) =>
-    unheard.includes(traffic.id) && isSilent(traffic, report)
-  )
+  return report.traffic.filter((traffic) => unheard.includes(traffic.id) && isSilent(traffic, report))
     .map(({ id, silentMs }) => ({ node, to: id, forMs: silentMs }));
 }

@@ -10,8 +10,8 @@ import type { Happening } from "./overview.ts";
 const MAX_HAPPENINGS = 60;
 
 /** The newest first. What all nodes say, as that other members count from now on, is there once. */
-export function timelineOf(sights: readonly ClientResponseOf<"SightResponse">[]): Happening[] {
-  const all = sights.flatMap(({ node, events }) => events.map((event) => happeningOf(node, event)));
+export function timelineOf(reports: readonly ClientResponseOf<"StatusResponse">[]): Happening[] {
+  const all = reports.flatMap(({ node, events }) => events.map((event) => happeningOf(node, event)));
   all.sort((a, b) => b.wallMs - a.wallMs || a.node - b.node);
   const told = new Set<string>();
   return all.filter(({ kind, text }) => {

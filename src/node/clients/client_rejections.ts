@@ -21,10 +21,8 @@ export function clusterRefusalOf(wanted: Cluster, own: Cluster): ClientResponse 
 /** The requests that are about a node itself, and not about its cluster. */
 const ABOUT_THE_NODE: readonly ClientRequest["type"][] = [
   "ConsoleRequest",
-  "ExplainRequest",
   "HelloRequest",
   "PingRequest",
-  "SightRequest",
   "StatusRequest",
 ];
 const UID_RETRY_MS = 50;

@@ -25,7 +25,7 @@ export interface ConsoleNode {
     | "view"
     | "readEntries"
     | "store"
-    | "explanation"
+    | "status"
     | "waitingRequests"
     | "nextWakeMs"
     | "hasWork"
@@ -92,7 +92,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
     parameters: [],
     summary: "how long the node runs, and has the role that it has",
     run: ({ replica, uptimeMs }) => {
-      const { node, role, roleMs, roleReason } = replica.explanation();
+      const { node, role, roleMs, roleReason } = replica.status();
       return [
         `node ${node} has run for ${duration(uptimeMs())}`,
         `${role} for ${duration(roleMs)}: ${roleReason}`,

@@ -14,7 +14,6 @@ import {
   type PeerMessage,
   type TrafficReport,
 } from "../../../packraft/mod.ts";
-import type { RaftView } from "../../raft/mod.ts";
 import { type ReplicaEvent } from "../../replica/mod.ts";
 import { sentenceOfEvent } from "./message_format.ts";
 import { startOf } from "../../replica/requests/truncate.ts";
@@ -78,25 +77,14 @@ export class Sightings {
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
-  report(view: RaftView): ClientResponseOf<"SightResponse"> {
+  report(): Pick<ClientResponseOf<"StatusResponse">, "traffic" | "paces" | "events"> {
     const nowMs = this.#clock.now();
     const traffic = [...this.#traffic].slice(0, MAX_MEMBERS).map((
       [id, { heardMs, ...counts }],
     ): TrafficReport => (
       { id, ...counts, silentMs: Math.round(nowMs - heardMs) }
     ));
-    return {
-      type: "SightResponse",
-      node: view.id,
-      snapshotIndex: view.snapshot.index,
-      firstLogIndex: view.log.base.index + 1,
-      appliedIndex: view.lastApplied,
-      isAgeKnown: view.ageMs !== undefined,
-      ageMs: Math.ceil(view.ageMs ?? 0),
-      traffic,
-      paces: this.#paces(),
-      events: this.#events,
-    };
+    return { traffic, paces: this.#paces(), events: this.#events };
   }
 
   #trafficWith(node: number): Traffic {

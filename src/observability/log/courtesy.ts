@@ -113,8 +113,6 @@ export function politeRequest(request: ClientRequest): string {
     case "StatusRequest":
     case "SubscribeRequest":
     case "UnsubscribeRequest":
-    case "ExplainRequest":
-    case "SightRequest":
     case "SnapshotRequest":
     case "MembersRequest":
     case "ChangeMembersRequest":
@@ -152,8 +150,6 @@ export function politeResponse(response: ClientResponse): string {
     case "DataResponse":
     case "QueryResponse":
     case "MembersResponse":
-    case "ExplainResponse":
-    case "SightResponse":
     case "SnapshotResponse":
     case "ConsoleResponse":
       return `Here you are: ${sentenceOfResponse(response)}.`;

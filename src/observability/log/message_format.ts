@@ -102,10 +102,6 @@ export function sentenceOfRequest(request: ClientRequest): string {
     }
     case "TransferRequest":
       return request.to === 0 ? "let another node lead" : `let node ${request.to} lead`;
-    case "ExplainRequest":
-      return "why do you do what you do?";
-    case "SightRequest":
-      return "what have you seen lately?";
     case "HelloRequest": {
       const name = request.clusterId === "" ? [] : [`"${request.clusterId}"`];
       const marks = request.clusterUid === "" ? name : [...name, `with uid ${request.clusterUid}`];
@@ -176,10 +172,6 @@ export function sentenceOfResponse(response: ClientResponse): string {
       }, since entry ${response.index}`;
     case "TransferResponse":
       return `node ${response.leader} leads now`;
-    case "ExplainResponse":
-      return `node ${response.node} is ${response.role}: ${response.roleReason}`;
-    case "SightResponse":
-      return `node ${response.node} has seen ${response.events.length} events`;
     case "ConsoleResponse":
       return `${response.text.split("\n").length - 1} lines, and the news`;
     case "SubmitResponse":

@@ -31,10 +31,6 @@ const ASKED_BY_ITSELF: ReadonlySet<(ClientRequest | ClientResponse)["type"]> = n
   "HelloResponse",
   "StatusRequest",
   "StatusResponse",
-  "ExplainRequest",
-  "ExplainResponse",
-  "SightRequest",
-  "SightResponse",
 ]);
 
 /** The client of a request, with the node's name for the request. */

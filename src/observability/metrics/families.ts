@@ -6,7 +6,6 @@
  */
 import type { ClientResponseOf, RoleName } from "../../../packraft/mod.ts";
 import { type ConsoleNode, type MessageCounts, snakeCase } from "../console/mod.ts";
-import type { HostFacts } from "../../replica/mod.ts";
 import type { Histogram } from "./histogram.ts";
 import type { Recent } from "./recent.ts";
 import type { NodeMetrics } from "./node_metrics.ts";
@@ -68,7 +67,6 @@ export type Doors = Readonly<Record<string, DoorCounts>>;
 /** A node, as its figures are taken from it. */
 export interface NodeInside extends ConsoleNode {
   readonly clusterId: string;
-  readonly hostFacts: () => HostFacts;
   readonly logBytes: () => number;
   readonly longTurnCount: () => number;
   readonly lostMessageCount: () => number;
@@ -78,12 +76,12 @@ export interface NodeInside extends ConsoleNode {
   readonly doors: () => Doors;
 }
 
-type Report = ClientResponseOf<"ExplainResponse">;
+type Report = ClientResponseOf<"StatusResponse">;
 
 const ROLES: readonly RoleName[] = ["leader", "follower", "preCandidate", "candidate", "rejoining"];
 
 export function familiesOf(inside: NodeInside, metrics: NodeMetrics): readonly Family[] {
-  const report = inside.replica.explanation();
+  const report = inside.replica.status();
   return [
     ...familiesOfNode(inside, report),
     ...familiesOfLog(inside, report),
@@ -93,9 +91,8 @@ export function familiesOf(inside: NodeInside, metrics: NodeMetrics): readonly F
   ];
 }
 
-function familiesOfNode({ clusterId, hostFacts, replica }: NodeInside, report: Report): Family[] {
-  const { version, uptimeMs, freeBytes } = hostFacts();
-  const { clusterUid } = replica.view().committedConfiguration;
+function familiesOfNode({ replica }: NodeInside, report: Report): Family[] {
+  const { version, uptimeMs, freeBytes, clusterId, clusterUid } = report;
   const info = { node: report.node, version, cluster: clusterId, cluster_uid: clusterUid };
   const { itemCount } = replica.store.machine;
   return [

@@ -3,9 +3,15 @@
  *
  * @module
  */
-import { type ClientResponse, type Entry, type PeerMessage, requestCountOf } from "../../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  type Entry,
+  type PeerMessage,
+  requestCountOf,
+} from "../../../packraft/mod.ts";
 import type { NodeId, Speaker } from "../../raft/mod.ts";
-import { Replica, type ReplicaOptions, type ReplicaOutput, type ReplicaRequest } from "../../replica/mod.ts";
+import { Replica, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { measuredStorage } from "./measured_storage.ts";
 import { kindOf, type NodeMetrics, type RequestKind } from "./node_metrics.ts";
 
@@ -73,7 +79,7 @@ export class MeasuredReplica<Asker extends TimedAsker> extends Replica<Asker> {
     super.receive(from, message, speaker);
   }
 
-  override request(asker: Asker, request: ReplicaRequest): void {
+  override request(asker: Asker, request: ClientRequest): void {
     const kind = kindOf(request.type);
     const timed = this.#timed[kind];
     if (timed === undefined) {

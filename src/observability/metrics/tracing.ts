@@ -6,6 +6,7 @@
  * @module
  */
 import {
+  type ClientRequest,
   encodeTraceParent,
   type Entry,
   type PeerEnvelope,
@@ -14,7 +15,7 @@ import {
   traceParentIn,
 } from "../../../packraft/mod.ts";
 import { lastIndexOf, type NodeId, type Speaker } from "../../raft/mod.ts";
-import type { ReplicaOptions, ReplicaOutput, ReplicaRequest } from "../../replica/mod.ts";
+import type { ReplicaOptions, ReplicaOutput } from "../../replica/mod.ts";
 import type { DurableStorage } from "../../storage/durable_storage.ts";
 import { MeasuredReplica, type TimedAsker } from "./measured_replica.ts";
 import { StorageWithSync } from "./measured_storage.ts";
@@ -90,7 +91,7 @@ export class TracedReplica<Asker extends TimedAsker> extends MeasuredReplica<Ask
     this.#node = options.raft.id;
   }
 
-  override request(asker: Asker, request: ReplicaRequest): void {
+  override request(asker: Asker, request: ClientRequest): void {
     if (kindOf(request.type) === "write") {
       const span = this.#begin("drafty write");
       this.#requests.set(asker, span);

@@ -8,19 +8,15 @@ import type { OwnRequests, OwnWrite, Principal, Read, ReplicatedState } from "..
 import type { RaftServer } from "../../raft/mod.ts";
 import type { ApplyPace } from "../apply_throttle.ts";
 
-/** Requests that a replica answers. Only the node knows what has been seen of its messages. */
-export type ReplicaRequest = Exclude<ClientRequest, ClientRequestOf<"SightRequest">>;
-
 /** Requests that the server has to decide about one by one: neither reads nor writes, which have their queues. */
 export type ForServer = Exclude<
-  ReplicaRequest,
+  ClientRequest,
   Read | Write | {
     readonly type:
       | "HelloRequest"
       | "PingRequest"
       | "StatusRequest"
       | "SnapshotRequest"
-      | "ExplainRequest"
       | "ConsoleRequest"
       | "SubscribeRequest"
       | "UnsubscribeRequest";

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
 import type { Accepted, RaftEvent, RaftServer, Refused } from "../../raft/mod.ts";
-import type { ReplicaRequest, RequestDesk } from "./request_context.ts";
+import type { RequestDesk } from "./request_context.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
-import { explanationOf, findingsOf } from "./explanation.ts";
+import { buildStatus, findingsOf } from "./status.ts";
 import { newsFor, NewsStream } from "./watch_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
@@ -21,7 +21,6 @@ import {
   refusalOf,
   rejoining,
   shuttingDown,
-  statusOf,
 } from "./responses.ts";
 import type { WaitingRequest } from "./pending_writes.ts";
 import { WriteRequests } from "./write_requests.ts";
@@ -71,7 +70,7 @@ export class Requests<Asker> {
   }
 
   /** A request of a client, to be answered to the same asker. Its bytes may be written to after this call. */
-  handle(asker: Asker, request: ReplicaRequest): void {
+  handle(asker: Asker, request: ClientRequest): void {
     switch (request.type) {
       case "PingRequest": {
         const { id, role, leader } = this.#raft.view();
@@ -81,17 +80,11 @@ export class Requests<Asker> {
         return this.#options.respond(asker, [
           hello(this.#options.clusterId, this.#raft.view().id, this.#raft.committedConfiguration),
         ]);
-      case "StatusRequest":
-        return this.#options.respond(asker, [{
-          ...statusOf(this.#raft.view(), this.#options.store, this.#options.hostFacts()),
-          clusterId: this.#options.clusterId,
-          clusterUid: this.#raft.committedConfiguration.clusterUid,
-        }]);
       case "SnapshotRequest":
         if (this.#isStopping) return this.#options.respond(asker, [shuttingDown("notDone")]);
         return this.#options.requestSnapshot(asker);
-      case "ExplainRequest":
-        return this.#options.respond(asker, [this.explanation()]);
+      case "StatusRequest":
+        return this.#options.respond(asker, [this.status()]);
       case "ConsoleRequest":
         return this.#options.respond(asker, [noConsole()]); // a node that has one answers these itself
       case "SubscribeRequest":
@@ -119,18 +112,21 @@ export class Requests<Asker> {
     }
   }
 
-  /** What this node knows, and why it does what it does. */
-  explanation(): ClientResponseOf<"ExplainResponse"> {
-    const view = this.#raft.view();
-    return explanationOf(view, {
-      machine: this.#options.store.machineName,
+  /** The status report, without the activity lists, which the node adds. */
+  status(): ClientResponseOf<"StatusResponse"> {
+    const { store, clusterId, hostFacts } = this.#options;
+    const host = hostFacts();
+    return buildStatus(this.#raft.view(), {
+      store,
+      clusterId,
+      host,
       roleReason: this.#roleReason,
       roleSinceMs: this.#roleSinceMs,
       writeObstacle: this.#options.writeObstacle(),
       warnings: [
-        ...this.#options.hostFacts().warnings,
+        ...host.warnings,
         ...this.#options.warnings(),
-        ...findingsOf(this.#raft, this.#options.store),
+        ...findingsOf(this.#raft, store),
       ],
       oldestWrite: this.writes.oldest,
       waitingWrites: this.writes.size,

@@ -7,7 +7,6 @@ import {
   type ClientRequest,
   type ClientResponse,
   type ClientResponseOf,
-  KEY_VALUE_NAME,
   MAX_ERROR_TEXT_BYTES,
   MAX_NODE_ID,
   MAX_PUT_BYTES_AT_ONCE,
@@ -16,13 +15,7 @@ import {
   type PutManyRequest,
   type WriteObstacle,
 } from "../../../packraft/mod.ts";
-import {
-  estimateOf,
-  messageOf,
-  type ReplicatedState,
-  type Seen,
-  type WriteResult,
-} from "../../state_machine/mod.ts";
+import { messageOf, type Seen, type WriteResult } from "../../state_machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Refused } from "../../raft/mod.ts";
 import { startOf } from "./truncate.ts";
 
@@ -86,30 +79,6 @@ export const NO_HOST: HostFacts = { version: "", uptimeMs: 0, freeBytes: 0, warn
 
 export function membersOf(clusterId: string, { leader, committedConfiguration }: RaftView): ClientResponse {
   return { type: "MembersResponse", leader, clusterId, ...committedConfiguration };
-}
-
-export function statusOf(
-  view: RaftView,
-  store: ReplicatedState,
-  host: HostFacts,
-): Omit<ClientResponseOf<"StatusResponse">, "clusterId" | "clusterUid"> {
-  const { machineName: machine, levels } = store;
-  return {
-    type: "StatusResponse",
-    node: view.id,
-    role: view.role,
-    term: view.currentTerm,
-    lastLogIndex: view.lastLogIndex,
-    commitIndex: view.commitIndex,
-    lastApplied: view.lastApplied,
-    leader: view.leader,
-    version: host.version,
-    uptimeMs: Math.round(host.uptimeMs),
-    keyCount: estimateOf(store.machine, "itemCount"),
-    dataBytes: store.approximateBytes,
-    freeBytes: host.freeBytes,
-    ...(machine === KEY_VALUE_NAME ? {} : { machine, machineVersion: levels.at(-1) ?? "" }),
-  };
 }
 
 /** How old the result of a read may be. */

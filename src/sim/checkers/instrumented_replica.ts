@@ -6,6 +6,7 @@
  */
 import {
   ByteArena,
+  type ClientRequest,
   type ClientResponse,
   type Entry,
   type PeerMessage,
@@ -14,13 +15,7 @@ import {
 import type { Store } from "../../kv/mod.ts";
 import type { ClientAsker } from "../../node/clients/client_listener.ts";
 import type { NodeId, RaftView, Speaker } from "../../raft/mod.ts";
-import {
-  Replica,
-  type ReplicaEvent,
-  type ReplicaOptions,
-  type ReplicaOutput,
-  type ReplicaRequest,
-} from "../../replica/mod.ts";
+import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { AnswerWatch } from "./response_checker.ts";
 import type { MachineWorld } from "../host_world.ts";
 import type { MutantHooks } from "../mutant.ts";
@@ -38,7 +33,7 @@ export interface Watch {
 }
 
 interface Asked {
-  readonly request: ReplicaRequest;
+  readonly request: ClientRequest;
   readonly askedMs: number;
 }
 
@@ -101,7 +96,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     if (taken !== undefined) super.receive(from, world.checker.wrongStates.asSeenBy(node, taken), heard);
   }
 
-  override request(asker: ClientAsker, request: ReplicaRequest): void {
+  override request(asker: ClientAsker, request: ClientRequest): void {
     const { node, world } = this.#watch;
     this.#asked.set(asker, { request: ownRequest(request), askedMs: world.queue.nowMs });
     world.onRequest(node, asker.client.stream.remoteHost, request);
@@ -137,7 +132,7 @@ export class WatchedReplica extends Replica<ClientAsker, Store> {
     this.#ask(ONLOOKER, ITS_QUESTION);
   }
 
-  #ask(asker: ClientAsker, request: ReplicaRequest): void {
+  #ask(asker: ClientAsker, request: ClientRequest): void {
     const answer = this.#watch.hooks.answer?.(request, this);
     if (answer === undefined) super.request(asker, request);
     else this.#checkAndRespond(asker, [answer]);
@@ -184,7 +179,7 @@ const REQUEST_BYTES = new ByteArena();
 const own = (bytes: Uint8Array) => REQUEST_BYTES.copy(bytes);
 
 /** A request with its own bytes, because the buffer that it came in is used again. */
-function ownRequest(request: ReplicaRequest): ReplicaRequest {
+function ownRequest(request: ClientRequest): ClientRequest {
   switch (request.type) {
     case "PutRequest": {
       const { clientId, key, value } = request;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClientResponse } from "../../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import { AnswerBuffers } from "../../node/clients/response_buffers.ts";
 import { Semaphore } from "../../node/net/semaphore.ts";
@@ -13,7 +13,6 @@ import { ClientAsker } from "../../node/clients/client_listener.ts";
 import type { ByteStream } from "../../node/platform.ts";
 import { TurnBudget } from "../../node/loop/loop_budget.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import type { ReplicaRequest } from "../../replica/mod.ts";
 import type { MachineWorld } from "../host_world.ts";
 
 const NO_TIMERS = { now: () => 0, after: () => () => {}, soon: () => {} };
@@ -43,7 +42,7 @@ export const ONLOOKER = new ClientAsker(
 /** The first of the clients' keys. */
 const KEY = new TextEncoder().encode("k0");
 const KEY_IN_HEX = KEY.toHex();
-export const ITS_QUESTION: ReplicaRequest = { type: "GetRequest", key: KEY, mode: "stale" };
+export const ITS_QUESTION: ClientRequest = { type: "GetRequest", key: KEY, mode: "stale" };
 
 /** It has asked just now. A node that has lost a part of its past answers with an error, which promises nothing. */
 export function judgeForOnlooker(

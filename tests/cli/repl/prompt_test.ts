@@ -9,7 +9,7 @@ import { main } from "../../../src/cli/main.ts";
 import { nameOf } from "../../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler } from "../../client/fake_server.ts";
 import { type Captured, permitted, runWith, SILENT_IO } from "../capture.ts";
-import { answerOf, report } from "../../diagnostics/explain/node_reports.ts";
+import { report } from "../../diagnostics/explain/node_reports.ts";
 import { TypedTerminal } from "../fake_terminal.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/prompt.golden" with { type: "text" };
@@ -44,7 +44,7 @@ class Cluster {
       case "PingRequest":
         return { type: "PingResponse", node: 1, role: "follower", leader: this.leader };
       case "StatusRequest":
-        return answerOf(request, report(1, { leader: this.leader }));
+        return report(1, { leader: this.leader });
       case "MembersRequest": {
         if (this.leader === 0) return errorResponse("noLeader");
         const { host, port } = server.address;

@@ -35,7 +35,7 @@ Deno.test("a slow leader whose answer the deadline has cut off is not taken for 
 Deno.test("no call overtakes one that waits for pings", () => {
   const cluster = new FakeCluster();
   cluster.begin(1, GET_STALE, HASTY);
-  cluster.begin(1, { type: "StatusRequest" });
+  cluster.begin(1, { type: "StatusRequest", includeActivity: false });
   cluster.pass(10);
   assertEquals(cluster.asked.map(({ type }) => type), ["PingRequest", "GetRequest", "StatusRequest"]);
 });

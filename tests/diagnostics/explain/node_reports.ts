@@ -1,13 +1,7 @@
 /**
  * What nodes report of themselves, as a test wants it: node N is found at 127.0.0.1:900N.
  */
-import type {
-  ClientRequest,
-  ClientResponse,
-  Configuration,
-  FollowerReport,
-  Member,
-} from "../../../packraft/mod.ts";
+import type { Configuration, FollowerReport, Member } from "../../../packraft/mod.ts";
 import type {
   ClusterReports,
   MissingNode,
@@ -34,7 +28,7 @@ export function voters(count: number): Configuration {
 /** A follower of node 1 in a healthy cluster of three, in term 3 with 57 entries. */
 export function report(node: number, fields: Partial<NodeReport> = {}): NodeReport {
   return {
-    type: "ExplainResponse",
+    type: "StatusResponse",
     node,
     role: "follower",
     roleReason: "node 1 leads term 3",
@@ -59,6 +53,20 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     votes: [],
     electionTimeoutMs: 270,
     isOutOfTouch: false,
+    version: "0.1.0",
+    uptimeMs: 3_600_000,
+    keyCount: 2,
+    dataBytes: 300,
+    clusterId: "drafty",
+    clusterUid: "0123456789abcdef0123456789abcdef",
+    freeBytes: 41_000_000_000,
+    snapshotIndex: 40,
+    firstLogIndex: 31,
+    isAgeKnown: true,
+    ageMs: 30,
+    traffic: [],
+    paces: [],
+    events: [],
     ...fields,
   };
 }
@@ -114,26 +122,3 @@ export const ASKING = {
   leaderSilentMs: 0,
 } as const;
 export const UNANSWERED = { answer: "none", refusal: "none" } as const;
-
-/** What a node answers that has this to report: to `status` too, after an hour with two keys. */
-export function answerOf(request: ClientRequest, report: NodeReport): ClientResponse {
-  if (request.type !== "StatusRequest") return report;
-  const { node, role, term, lastLogIndex, commitIndex, lastApplied, leader } = report;
-  return {
-    type: "StatusResponse",
-    node,
-    role,
-    term,
-    lastLogIndex,
-    commitIndex,
-    lastApplied,
-    leader,
-    version: "0.1.0",
-    uptimeMs: 3_600_000,
-    keyCount: 2,
-    dataBytes: 300,
-    clusterId: "drafty",
-    clusterUid: "0123456789abcdef0123456789abcdef",
-    freeBytes: 41_000_000_000,
-  };
-}

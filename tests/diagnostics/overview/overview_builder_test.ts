@@ -60,7 +60,7 @@ Deno.test("a follower lags behind what its leader had a moment ago, and not behi
   const busy = (last: number) =>
     answer(leader({ lastLogIndex: last, durableIndex: last, commitIndex: last - 9 }));
   const now = [busy(200), answer(report(2, { lastLogIndex: 150 })), answer(report(3, { lastLogIndex: 60 }))];
-  const { verdict, nodes } = picture(now, { earlier: [busy(100).report] });
+  const { verdict, nodes } = picture(now, { earlier: [busy(100)] });
   assertEquals(nodes.map(({ report }) => report?.lagEntries), [0, 0, 40]);
   assertEquals(verdict, { mood: "uneasy", text: "Node 3 lags by 40 entries" });
 });
@@ -108,9 +108,9 @@ Deno.test("what happened is one list, with the newest first and what all nodes s
 });
 
 Deno.test("an empty store has 0 keys, and a state machine that counts nothing has no count", () => {
-  const { host, ...rest } = answer(leader());
-  const countOf = (fields: Partial<typeof host>) =>
-    picture([{ ...rest, host: { ...host, ...fields } }]).nodes[0]?.report?.keyCount;
+  const status = leader();
+  const countOf = (fields: Partial<typeof status>) =>
+    picture([{ ...status, ...fields }]).nodes[0]?.report?.keyCount;
   assertEquals(countOf({ keyCount: 0 }), 0);
   assertEquals(countOf({ keyCount: 0, machine: "counter" }), null);
   assertEquals(countOf({ keyCount: 7, machine: "queue" }), 7);

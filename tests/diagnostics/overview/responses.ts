@@ -1,43 +1,30 @@
 /**
- * All that a node says of itself, made of its report, as a test wants it.
+ * Builds overviews from status reports.
  *
  * @module
  */
-import type { SightResponse } from "../../../src/client/mod.ts";
-import type { NodeReport } from "../../../src/diagnostics/explain/cluster_reports.ts";
-import type { NodeAnswer } from "../../../src/diagnostics/overview/polled_node.ts";
-import { type Asked, type Moment, pictureOf } from "../../../src/diagnostics/overview/overview_builder.ts";
+import {
+  type ClusterReports,
+  type NodeReport,
+  summarize,
+} from "../../../src/diagnostics/explain/cluster_reports.ts";
+import { type Moment, pictureOf } from "../../../src/diagnostics/overview/overview_builder.ts";
 import type { Picture } from "../../../src/diagnostics/overview/overview.ts";
-import { answerOf, target } from "../explain/node_reports.ts";
+import { target } from "../explain/node_reports.ts";
 
-export function answer(report: NodeReport, sight: Partial<SightResponse> = {}): NodeAnswer {
-  const host = answerOf({ type: "StatusRequest" }, report);
-  if (host.type !== "StatusResponse") throw new Error("unreachable");
-  return {
-    report,
-    host,
-    sight: {
-      type: "SightResponse",
-      node: report.node,
-      snapshotIndex: 40,
-      firstLogIndex: 31,
-      appliedIndex: report.lastApplied,
-      isAgeKnown: true,
-      ageMs: 30,
-      traffic: [],
-      paces: [],
-      events: [],
-      ...sight,
-    },
-  };
+export function answer(report: NodeReport, fields: Partial<NodeReport> = {}): NodeReport {
+  return { ...report, ...fields };
 }
 
-/** What is to be seen when nodes 1 to 3 were asked, and these answered. */
-export function picture(answers: readonly NodeAnswer[], moment: Partial<Moment> = {}): Picture {
-  const asked = [1, 2, 3].map((node): Asked => ({
-    target: target(node),
-    answer: answers.find(({ report }) => report.node === node),
-    silence: "refused",
-  }));
-  return pictureOf(asked, { atMs: 0, wallMs: 0, configured: [1, 2, 3], earlier: [], ...moment });
+/** The overview of nodes 1 to 3. Those without a report refuse connections. */
+export function picture(
+  reports: readonly NodeReport[],
+  { atMs = 0, wallMs = 0, ...cluster }: Partial<Moment & ClusterReports> = {},
+): Picture {
+  const configured = [1, 2, 3];
+  const results = configured.map((id) => {
+    const report = reports.find(({ node }) => node === id);
+    return { target: target(id), ...report ? { report } : { silence: "refused" as const } };
+  });
+  return pictureOf({ ...summarize(results), configured, earlier: [], ...cluster }, { atMs, wallMs });
 }

@@ -95,11 +95,11 @@ testOnLoopback(
         "change everything";
       assertEquals(lines.includes(`node 1 is ${warning}`), true);
       using client = new RpcClient({ servers: [{ host: HOST, port }] });
-      assertEquals((await client.explain()).warnings, [warning]);
+      assertEquals((await client.status()).warnings, [warning]);
     });
     await withNode({ listen: HOST, isInsecure: false }, async ([, port]) => {
       using client = new RpcClient({ servers: [{ host: HOST, port }] });
-      assertEquals((await client.explain()).warnings, undefined);
+      assertEquals((await client.status()).warnings, undefined);
     });
   },
 );

@@ -24,7 +24,7 @@ class Visited {
         store: replica.store,
         hasWork: false,
         view: () => replica.view(),
-        explanation: () => replica.explanation(),
+        status: () => replica.status(),
         waitingRequests: () => [],
         nextWakeMs: () => 0,
         wishFor: () => {},

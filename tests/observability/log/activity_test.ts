@@ -2,17 +2,8 @@
 import { assertEquals } from "@std/assert";
 import { MAX_EVENTS, MAX_MEMBERS } from "../../../packraft/mod.ts";
 import { Sightings } from "../../../src/observability/log/activity.ts";
-import type { RaftView } from "../../../src/raft/mod.ts";
 import type { ReplicaEvent } from "../../../src/replica/mod.ts";
 import { appendRequest, command, voteRequest } from "../../raft/messages.ts";
-
-const VIEW = {
-  id: 1,
-  snapshot: { index: 7, term: 1 },
-  log: { base: { index: 4, term: 1 } },
-  lastApplied: 9,
-  ageMs: 1.5,
-} as RaftView;
 
 function elected(term: number): ReplicaEvent {
   return { kind: "role", from: "candidate", to: "leader", term, reason: "2 of 3 votes" };
@@ -28,22 +19,12 @@ Deno.test("messages are counted by what they are about, for each node that they 
   sightings.received(2, appendRequest({ term: 1 }));
   nowMs = 1_500;
   const nothing = { heartbeats: 0, entries: 0, elections: 0, snapshots: 0, others: 0 };
-  const { traffic, ...rest } = sightings.report(VIEW);
+  const { traffic, ...rest } = sightings.report();
   assertEquals(traffic, [
     { id: 2, ...nothing, heartbeats: 1, entries: 1, silentMs: 200 },
     { id: 3, ...nothing, elections: 1, silentMs: 500 },
   ]);
-  assertEquals(rest, {
-    type: "SightResponse",
-    node: 1,
-    snapshotIndex: 7,
-    firstLogIndex: 5,
-    appliedIndex: 9,
-    isAgeKnown: true,
-    ageMs: 2,
-    paces: [],
-    events: [],
-  });
+  assertEquals(rest, { paces: [], events: [] });
 });
 
 Deno.test("who comes to lead says for how long nobody did", () => {
@@ -54,7 +35,7 @@ Deno.test("who comes to lead says for how long nobody did", () => {
   nowMs = 231;
   sightings.received(3, voteRequest(3)); // it is no leader that says so
   sightings.happened(elected(3));
-  assertEquals(sightings.report(VIEW).events.map(({ leaderlessMs }) => leaderlessMs), [0, 231]);
+  assertEquals(sightings.report().events.map(({ leaderlessMs }) => leaderlessMs), [0, 231]);
 });
 
 Deno.test("the newest events are kept, and none that comes with every write", () => {
@@ -63,7 +44,7 @@ Deno.test("the newest events are kept, and none that comes with every write", ()
     sightings.happened(elected(term));
     sightings.happened({ kind: "committed", upTo: term });
   }
-  const { events } = sightings.report(VIEW);
+  const { events } = sightings.report();
   assertEquals(events.length, MAX_EVENTS);
   assertEquals(events[0]?.text, "leads term 4: 2 of 3 votes");
 });
@@ -71,7 +52,7 @@ Deno.test("the newest events are kept, and none that comes with every write", ()
 Deno.test("a long sentence is cut between two characters, so that it can be sent", () => {
   const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
   sightings.happened({ kind: "writeObstacle", obstacle: "noSpace", detail: "č".repeat(500) });
-  const [event] = sightings.report(VIEW).events;
+  const [event] = sightings.report().events;
   assertEquals(event?.text.endsWith("čč"), true);
   assertEquals(new TextEncoder().encode(event?.text).length <= 256, true);
 });
@@ -79,7 +60,7 @@ Deno.test("a long sentence is cut between two characters, so that it can be sent
 Deno.test("whoever claims to be a node takes the place of the one that was heard of first", () => {
   const sightings = new Sightings({ now: () => 0, wallNow: () => 5 });
   for (let node = 1; node <= MAX_MEMBERS + 4; node++) sightings.received(node, appendRequest({ term: 1 }));
-  const { traffic } = sightings.report(VIEW);
+  const { traffic } = sightings.report();
   assertEquals([traffic.length, traffic[0]?.id], [MAX_MEMBERS, 5]);
 });
 
@@ -98,5 +79,5 @@ Deno.test("the time for which a node led itself is no time without a leader", ()
   });
   nowMs = 21_800;
   sightings.happened(elected(3));
-  assertEquals(sightings.report(VIEW).events.at(-1)?.leaderlessMs, 1_800);
+  assertEquals(sightings.report().events.at(-1)?.leaderlessMs, 1_800);
 });

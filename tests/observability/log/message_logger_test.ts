@@ -40,7 +40,7 @@ Deno.test("what clients ask is told to those who want it, and what they ask by t
   const [deaf, keen] = [new Ear("all", false), new Ear("off", true)];
   narrator.listeners.add(deaf).add(keen);
   narrator.asked(ASKER, { type: "HelloRequest", clusterId: "", clusterUid: "" });
-  narrator.asked(ASKER, { type: "StatusRequest" });
+  narrator.asked(ASKER, { type: "StatusRequest", includeActivity: false });
   narrator.asked(ASKER, { type: "PingRequest" });
   const answers = [...narrator.logResponses(ASKER, [{ type: "PutResponse", index: 3 }])];
   assertEquals(answers, [{ type: "PutResponse", index: 3 }]);

@@ -139,7 +139,7 @@ Deno.test("the vector with a configuration entry carries members that can be rea
 Deno.test("all lists of members in the vectors ascend, as senders make them", () => {
   const lists = VALID_VECTORS.flatMap(({ packet: { message } }) => {
     if (message.type === "MembersResponse") return [message.members];
-    if (message.type === "ExplainResponse") return [message.configuration.members];
+    if (message.type === "StatusResponse") return [message.configuration.members];
     return message.type === "RejoinResponse" ? message.configurations.map(({ members }) => members) : [];
   });
   assert(lists.length > 5);

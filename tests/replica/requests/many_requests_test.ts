@@ -24,7 +24,7 @@ Deno.test("puts that came together get one answer, with their own indexes among 
   fixture.replica.request("more", puts(5, "de"));
   fixture.put("after", 7);
   fixture.replica.flush();
-  assertEquals([fixture.answers.size, fixture.replica.explanation().waitingWrites], [0, 7]);
+  assertEquals([fixture.answers.size, fixture.replica.status().waitingWrites], [0, 7]);
   fixture.acknowledge(8);
   assertEquals([...fixture.answers], [
     ["before", [{ type: "PutResponse", index: 2 }]],
@@ -32,7 +32,7 @@ Deno.test("puts that came together get one answer, with their own indexes among 
     ["more", [{ type: "PutManyResponse", indexes: [6, 7] }]],
     ["after", [{ type: "PutResponse", index: 8 }]],
   ]);
-  assertEquals(fixture.replica.explanation().waitingWrites, 0);
+  assertEquals(fixture.replica.status().waitingWrites, 0);
 });
 
 Deno.test("a put takes effect once, whether it comes again alone or with others", () => {

@@ -1,8 +1,8 @@
 /** Snapshots and full disks in a replica, over a simulated disk. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import type { ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
-import { MembersError, Replica, type ReplicaEvent, type ReplicaRequest } from "../../../src/replica/mod.ts";
+import { MembersError, Replica, type ReplicaEvent } from "../../../src/replica/mod.ts";
 import { SnapshotSending } from "../../../src/replica/snapshots/snapshot_transfer.ts";
 import { SimDisk } from "../../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../../src/storage/data_directory.ts";
@@ -75,7 +75,7 @@ class Node {
     this.replica.flush();
   }
 
-  ask(luid: string, request: ReplicaRequest): ClientResponse | undefined {
+  ask(luid: string, request: ClientRequest): ClientResponse | undefined {
     this.replica.request(luid, request);
     this.replica.flush();
     return this.answers.get(luid)?.[0];
@@ -390,9 +390,9 @@ Deno.test("a snapshot that is not what was announced is refused, told, and asked
   }
   assertEquals(node.replica.view().lastApplied, 0);
   assert(node.told.includes("snapshotRefused"));
-  assert(node.replica.explanation().warnings?.[0]?.startsWith("it could not take the snapshot"));
+  assert(node.replica.status().warnings?.[0]?.startsWith("it could not take the snapshot"));
   for (const piece of pieces) node.receive(2, piece);
-  assertEquals([node.replica.view().lastApplied, node.replica.explanation().warnings], [101, undefined]);
+  assertEquals([node.replica.view().lastApplied, node.replica.status().warnings], [101, undefined]);
 });
 
 Deno.test("a snapshot that conflicts with a committed but unapplied entry is rejected", () => {

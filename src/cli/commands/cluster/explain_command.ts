@@ -42,7 +42,7 @@ export async function runExplain(given: Arguments, io: CliIo, credentials?: Cred
   };
   const cluster = await clusterReports(targets, asking);
   // Before any sentence: advice about the members of another cluster would do harm to this one.
-  if (meant.id !== undefined) requireMeantCluster(await statusesOf(cluster, asking), meant);
+  if (meant.id !== undefined) requireMeantCluster(statusesOf(cluster), meant);
   if (node !== undefined) requireKnown(cluster, node);
 
   const sentences = node === undefined
@@ -76,10 +76,12 @@ function requireKnown({ reports, unreachable, configured }: ClusterReports, node
 
 /** All nodes with their reports, in the order of their ids. */
 function nodesJson({ reports, unreachable }: ClusterReports): unknown[] {
-  const answered = reports.map(({ type: _type, ...report }) => {
-    const { node, ...rest } = report;
-    return { node, reachable: true, ...rest };
-  });
+  const answered = reports.map(
+    ({ type: _type, traffic: _traffic, paces: _paces, events: _events, ...report }) => {
+      const { node, ...rest } = report;
+      return { node, reachable: true, ...rest };
+    },
+  );
   const silent = unreachable.map(({ node, address, silence }) => (
     { node: node ?? null, reachable: isRejection(silence), address: nameOf(address), silence }
   ));

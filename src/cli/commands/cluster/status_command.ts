@@ -86,7 +86,7 @@ async function ask({ targets, isForOne, credentials }: ActionContext, leftMs: nu
     : await clusterStatuses(targets, asking);
 }
 
-/** Each node is asked two questions, and the second gives its version. */
+/** A report counts for more than a rejection. */
 function answersIn(statuses: readonly NodeStatus[]): number {
   return statuses.filter(({ reachable }) => reachable).length +
     statuses.filter(({ version }) => version !== null).length;

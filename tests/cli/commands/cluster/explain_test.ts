@@ -9,14 +9,7 @@ import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
 import { assertSpelling, failureText, permitted } from "../../capture.ts";
 import { run } from "../../patient_capture.ts";
-import {
-  answerOf,
-  follower,
-  leader,
-  member,
-  report,
-  voters,
-} from "../../../diagnostics/explain/node_reports.ts";
+import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
 import { pause } from "../../../node/loopback.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/explain.golden" with { type: "text" };
@@ -37,12 +30,10 @@ async function withNodes(
     member(id, { clientPort: servers[id - 1]?.address.port ?? missing.port });
   for (const node of [1, 2]) {
     servers.push(
-      new FakeServer((request) =>
-        answerOf(request, {
-          ...reportOf(node),
-          configuration: { ...voters(3), index: 5, term: 1, members: [at(1), at(2), at(3)] },
-        })
-      ),
+      new FakeServer(() => ({
+        ...reportOf(node),
+        configuration: { ...voters(3), index: 5, term: 1, members: [at(1), at(2), at(3)] },
+      })),
     );
   }
   // The file is older than the membership: it knows node 1 only, and a node 7 that is none any more.
@@ -80,8 +71,8 @@ netTest(
       assertEquals([exitCode, err], [0, ""]);
       golden("cluster", out.replaceAll(nameOf(missing), "ADDRESS"));
       for (const { requests } of servers) {
-        // Once more after the wait for the others: what was told before it is old. The status names the cluster.
-        assertEquals(requests.map(({ type }) => type), ["ExplainRequest", "ExplainRequest", "StatusRequest"]);
+        // Once more after the wait for the others: what was told before it is old.
+        assertEquals(requests.map(({ type }) => type), ["StatusRequest", "StatusRequest"]);
       }
     }),
 );

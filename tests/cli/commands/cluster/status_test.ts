@@ -10,14 +10,7 @@ import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
 import { SocketTime } from "../../../client/fake_time.ts";
 import { type Captured, failureText, permitted, SILENT_IO } from "../../capture.ts";
 import { run, runWith } from "../../patient_capture.ts";
-import {
-  answerOf,
-  follower,
-  leader,
-  member,
-  report,
-  voters,
-} from "../../../diagnostics/explain/node_reports.ts";
+import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/status.golden" with { type: "text" };
 
@@ -44,9 +37,9 @@ function statusTest(sentence: string, body: (setting: Setting) => Promise<void>)
       const servers = new Map<number, FakeServer>();
       const at = (id: number) => ({ clientPort: servers.get(id)?.address.port ?? ports.get(id) ?? 1 });
       const start = (node: number, answer: NodeReport) => {
-        const server = new FakeServer((request) => {
+        const server = new FakeServer(() => {
           const members = [member(1, at(1)), member(2, at(2)), member(3, { ...at(3), role: "learner" })];
-          return answerOf(request, {
+          return ({
             ...answer,
             configuration: { ...voters(3), index: 9, term: 2, members },
           });
@@ -172,14 +165,14 @@ statusTest("client status of one node asks and shows no other", async ({ config,
     assertEquals(exitCode, 0);
     golden("one-node", out);
   }
-  assertEquals(first.requests.length, 4);
+  assertEquals(first.requests.length, 2);
 });
 
 statusTest(
   "client status names the version that the log needs, once the level is raised",
   async ({ first }) => {
     const configuration = { ...report(1).configuration, levels: ["0.2.0", "0.3.0"] };
-    first.handler = (request) => answerOf(request, report(1, { configuration }));
+    first.handler = () => report(1, { configuration });
     const status = (...flags: string[]) =>
       run("client", "--server", nameOf(first.address), ...flags, "status");
     golden("required-version", (await status()).out);
@@ -196,14 +189,14 @@ statusTest("client status exits with 8 when no node answers", async () => {
 });
 
 statusTest("client status reports that a new cluster waits for all its members", async ({ first }) => {
-  first.handler = (request) => answerOf(request, report(1, { leader: 0, term: 0, role: "rejoining" }));
+  first.handler = () => report(1, { leader: 0, term: 0, role: "rejoining" });
   const { exitCode, err } = await run("client", "--server", nameOf(first.address), "status");
   assertEquals(exitCode, 8);
   golden("bootstrap", err);
 });
 
 statusTest("client status exits with 8 when nodes answer and none knows a leader", async ({ first }) => {
-  first.handler = (request) => answerOf(request, report(1, { leader: 0, role: "candidate" }));
+  first.handler = () => report(1, { leader: 0, role: "candidate" });
   const { exitCode, out, err } = await run("client", "--server", nameOf(first.address), "status");
   assertEquals([exitCode, cellsOf(out)[1]?.[1]], [8, "candidate"]);
   golden("no-leader", err);
@@ -215,16 +208,16 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
   let asked = 0;
   const becomes = (after: number, before: Partial<NodeReport>): void => {
     asked = 0;
-    first.handler = (request) => answerOf(request, report(1, asked++ < after ? before : { commitIndex: 60 }));
+    first.handler = () => report(1, asked++ < after ? before : { commitIndex: 60 });
   };
   becomes(4, { leader: 0, role: "candidate" });
   assertEquals((await status("leader")).exitCode, 0);
   becomes(6, { role: "rejoining" });
   assertEquals((await status("healthy")).exitCode, 0);
-  // Each second answer is one to "status"; what was committed at the last time is applied now, and more is committed.
-  first.handler = (request) => {
-    const entry = 57 + 3 * Math.floor(asked++ / 2);
-    return answerOf(request, report(1, { lastApplied: entry, commitIndex: entry + 3 }));
+  // What was committed at the last time is applied now, and more is committed.
+  first.handler = () => {
+    const entry = 57 + 3 * asked++;
+    return report(1, { lastApplied: entry, commitIndex: entry + 3 });
   };
   assertEquals((await status("healthy")).exitCode, 0);
   becomes(0, {});
@@ -235,7 +228,7 @@ statusTest("client status --wait waits for a leader, or until all is well", asyn
 });
 
 statusTest("client status --wait healthy goes on waiting while a disk is full", async ({ first }) => {
-  first.handler = (request) => answerOf(request, leader({ writeObstacle: "noSpace" }));
+  first.handler = () => leader({ writeObstacle: "noSpace" });
   const { exitCode, err } = await waitInVain({ server: nameOf(first.address), wait: "healthy" });
   assertEquals(exitCode, 8);
   golden("wait-disk-full", err);
@@ -247,9 +240,8 @@ statusTest(
     // The first look has two questions. No later one is answered, as if the node were far away.
     const time = new SocketTime();
     let asked = 0;
-    first.handler = (request) =>
-      asked++ < 2 ? answerOf(request, report(1, { leader: 0, role: "candidate" })) : "silence";
-    const ticking = setInterval(() => asked > 2 && time.pass(20), 20);
+    first.handler = () => asked++ < 1 ? report(1, { leader: 0, role: "candidate" }) : "silence";
+    const ticking = setInterval(() => asked > 1 && time.pass(20), 20);
     const { out, err } = await waitInVain({ server: nameOf(first.address), wait: "leader" }, time)
       .finally(() => clearInterval(ticking));
     assertEquals(cellsOf(out)[1]?.[1], "candidate");
@@ -259,9 +251,9 @@ statusTest(
 
 statusTest("client status --wait healthy does not take two clusters for one", async ({ config, first }) => {
   const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
-  first.handler = (request) => {
-    const answer = answerOf(request, leader({ configuration, followers: [] }));
-    return answer.type === "StatusResponse" ? { ...answer, clusterUid: configuration.clusterUid } : answer;
+  first.handler = () => {
+    const answer = leader({ configuration, followers: [] });
+    return { ...answer, clusterUid: configuration.clusterUid };
   };
   // Only the nodes that run: the others would be tried again for as long as the clock stands still.
   const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
@@ -274,7 +266,7 @@ statusTest("client status --wait healthy does not take two clusters for one", as
 statusTest(
   "client status does not take another cluster for the one in its file",
   async ({ config, first }) => {
-    first.handler = (request) => answerOf(request, leader({ leader: 1, configuration: voters(1) }));
+    first.handler = () => leader({ leader: 1, configuration: voters(1) });
     const [node] = Deno.readTextFileSync(config).split("\n\n");
     const uid = "0123456789abcdef0123456789abcdef";
     const other = "f".repeat(32);
@@ -298,9 +290,9 @@ statusTest(
   async ({ config, first }) => {
     // Node 7 is of the cluster that is meant, and knows no leader.
     const configuration = { ...voters(1), index: 20, term: 9, clusterUid: "f".repeat(32) };
-    first.handler = (request) => {
-      const answer = answerOf(request, leader({ leader: 1, configuration, followers: [] }));
-      return answer.type === "StatusResponse" ? { ...answer, clusterId: "shop" } : answer;
+    first.handler = () => {
+      const answer = leader({ leader: 1, configuration, followers: [] });
+      return { ...answer, clusterId: "shop" };
     };
     const running = Deno.readTextFileSync(config).split("\n\n").filter((node) => /^id = [17]$/m.test(node));
     Deno.writeTextFileSync(config, running.join("\n\n"));
@@ -346,10 +338,10 @@ Deno.test({
   async fn() {
     let silentMs = 5_000;
     const servers: FakeServer[] = [1, 2].map((node) =>
-      new FakeServer((request) => {
+      new FakeServer(() => {
         const members = servers.map(({ address }, at) => member(at + 1, { clientPort: address.port }));
         const own = node === 1 ? leader({ leader: 1, followers: [follower(2, { silentMs })] }) : report(2);
-        return answerOf(request, { ...own, configuration: { ...voters(2), members } });
+        return ({ ...own, configuration: { ...voters(2), members } });
       })
     );
     const config = Deno.makeTempFileSync({ suffix: ".toml" });
@@ -393,8 +385,8 @@ Deno.test({
       members: [at(1), at(2)],
     });
     servers.push(
-      new FakeServer((request) => answerOf(request, report(1, { configuration: recovered() }))),
-      new FakeServer((request) => answerOf(request, report(2, { configuration: old() }))),
+      new FakeServer(() => report(1, { configuration: recovered() })),
+      new FakeServer(() => report(2, { configuration: old() })),
     );
     try {
       const targets = servers.map(({ address }, index) => ({ node: index + 1, address }));

@@ -184,7 +184,7 @@ signalTest("a node whose files may not grow refuses writes, and lives on", isAll
     OutcomeUnknownError,
   );
   await node.until(/ulimit -f/);
-  assertEquals((await client.explain()).writeObstacle, "fileTooLarge");
+  assertEquals((await client.status()).writeObstacle, "fileTooLarge");
   assertEquals((await client.get("key 0"))?.length, value.length);
   await node.signal("SIGTERM");
   assertEquals(await node.ended(), 0, node.said);

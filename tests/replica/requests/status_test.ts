@@ -1,14 +1,17 @@
-/** What a node tells of itself and of the others when it is asked to explain (src/replica/requests/explanation.ts). */
+/** What a node tells of itself and of the others when it is asked to explain (src/replica/requests/status.ts). */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponseOf, encodePacket, type VoteRefusal } from "../../../packraft/mod.ts";
 import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
-import { explanationOf } from "../../../src/replica/requests/explanation.ts";
+import { buildStatus } from "../../../src/replica/requests/status.ts";
+import { NO_HOST } from "../../../src/replica/requests/responses.ts";
 import { Fixture } from "../fixture.ts";
 import { acknowledgement, appendRequest, configurationOf, raftOptionsOf } from "../options.ts";
 
 const VOTERS = [1, 2, 3];
 const CIRCUMSTANCES = {
-  machine: "key-value",
+  store: new Fixture(VOTERS).replica.store,
+  clusterId: "drafty",
+  host: NO_HOST,
   roleSinceMs: 0,
   writeObstacle: "none" as const,
   warnings: [],
@@ -16,16 +19,16 @@ const CIRCUMSTANCES = {
   waitingWrites: 0,
 };
 
-function explain(fixture: Fixture): ClientResponseOf<"ExplainResponse"> {
+function explain(fixture: Fixture): ClientResponseOf<"StatusResponse"> {
   const luid = `explain at ${fixture.nowMs} ${fixture.answers.size}`;
-  const answer = fixture.ask(luid, { type: "ExplainRequest" });
-  assert(answer?.type === "ExplainResponse");
+  const answer = fixture.ask(luid, { type: "StatusRequest", includeActivity: false });
+  assert(answer?.type === "StatusResponse");
   return answer;
 }
 
 Deno.test("a node that has just started says so, and that it knows no leader", () => {
   assertEquals(explain(new Fixture(VOTERS)), {
-    type: "ExplainResponse",
+    type: "StatusResponse",
     node: 1,
     role: "follower",
     roleReason: "it has just started",
@@ -50,18 +53,32 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     votes: [],
     electionTimeoutMs: raftOptionsOf(VOTERS).electionTimeoutMs.max,
     isOutOfTouch: false,
+    clusterId: "drafty",
+    clusterUid: configurationOf(VOTERS).clusterUid,
+    version: NO_HOST.version,
+    uptimeMs: 0,
+    freeBytes: 0,
+    keyCount: 0,
+    dataBytes: 0,
+    snapshotIndex: 0,
+    firstLogIndex: 1,
+    isAgeKnown: false,
+    ageMs: 0,
+    traffic: [],
+    paces: [],
+    events: [],
   });
 });
 
 Deno.test("why a node takes no part is told whole", () => {
   for (const roleReason of Object.values(REJOIN_REASONS)) {
-    const told = explanationOf(new Fixture(VOTERS).replica.view(), { ...CIRCUMSTANCES, roleReason });
+    const told = buildStatus(new Fixture(VOTERS).replica.view(), { ...CIRCUMSTANCES, roleReason });
     assertEquals(told.roleReason, roleReason);
   }
 });
 
 Deno.test("an explanation fits its message: a long reason is cut", () => {
-  const message = explanationOf(new Fixture(VOTERS).replica.view(), {
+  const message = buildStatus(new Fixture(VOTERS).replica.view(), {
     ...CIRCUMSTANCES,
     roleReason: "🦕".repeat(500),
   });

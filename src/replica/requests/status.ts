@@ -1,5 +1,5 @@
 /**
- * What a node knows of itself and of the others, and why it does what it does: the answer to `drafty explain`.
+ * Builds the status report behind `drafty status`, `drafty explain`, health checks, metrics and the dashboard.
  *
  * @module
  */
@@ -12,15 +12,17 @@ import {
   type VoteReport,
   type WriteObstacle,
 } from "../../../packraft/mod.ts";
-import type { ReplicatedState } from "../../state_machine/mod.ts";
+import { estimateOf, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { RaftServer, RaftView } from "../../raft/mod.ts";
 import { membersBelow } from "./level_gate.ts";
-import { nodeList } from "./responses.ts";
+import { type HostFacts, nodeList } from "./responses.ts";
 import { startOf } from "./truncate.ts";
 
 /** What the server itself does not know. */
 export interface Circumstances {
-  readonly machine: string;
+  readonly store: ReplicatedState;
+  readonly clusterId: string;
+  readonly host: HostFacts;
   readonly roleReason: string;
   readonly roleSinceMs: number;
   readonly writeObstacle: WriteObstacle;
@@ -30,16 +32,25 @@ export interface Circumstances {
   readonly waitingWrites: number;
 }
 
-export function explanationOf(
+export function buildStatus(
   view: RaftView,
   circumstances: Circumstances,
-): ClientResponseOf<"ExplainResponse"> {
+): ClientResponseOf<"StatusResponse"> {
   const { nowMs, part, configuration, committedConfiguration } = view;
-  const { machine, roleReason, roleSinceMs, writeObstacle, warnings, oldestWrite, waitingWrites } =
-    circumstances;
+  const {
+    store,
+    clusterId,
+    host,
+    roleReason,
+    roleSinceMs,
+    writeObstacle,
+    warnings,
+    oldestWrite,
+    waitingWrites,
+  } = circumstances;
   const sinceMs = (atMs: number) => Math.max(0, Math.round(nowMs - atMs));
   return {
-    type: "ExplainResponse",
+    type: "StatusResponse",
     node: view.id,
     role: view.role,
     roleReason: cut(roleReason),
@@ -64,7 +75,23 @@ export function explanationOf(
     electionTimeoutMs: Math.ceil(view.electionTimeoutMs),
     isOutOfTouch: view.isOutOfTouch,
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(cut) }),
-    ...(machine === KEY_VALUE_NAME ? {} : { machine }),
+    clusterId,
+    clusterUid: committedConfiguration.clusterUid,
+    version: host.version,
+    uptimeMs: Math.round(host.uptimeMs),
+    freeBytes: host.freeBytes,
+    keyCount: estimateOf(store.machine, "itemCount"),
+    dataBytes: store.approximateBytes,
+    ...(store.machineName === KEY_VALUE_NAME
+      ? {}
+      : { machine: store.machineName, machineVersion: store.levels.at(-1) ?? "" }),
+    snapshotIndex: view.snapshot.index,
+    firstLogIndex: view.log.base.index + 1,
+    isAgeKnown: view.ageMs !== undefined,
+    ageMs: Math.ceil(view.ageMs ?? 0),
+    traffic: [],
+    paces: [],
+    events: [],
   };
 }
 

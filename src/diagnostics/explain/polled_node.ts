@@ -1,0 +1,111 @@
+/**
+ * Fetches the status report of one node, and diagnoses why it is unreachable.
+ *
+ * @module
+ */
+import type { StatusResponse } from "../../../packraft/mod.ts";
+import {
+  ClientError,
+  type ClientPlatform,
+  RpcClient,
+  runtimePlatform,
+  type ServerAddress,
+} from "../../client/mod.ts";
+import { findRejection, type Silence, silenceAt } from "./unreachable_reason.ts";
+
+/** How nodes are asked. */
+export interface Asking {
+  /** How long each node has to answer. */
+  readonly timeoutMs: number;
+  /** How nodes are reached; by default as any client does. */
+  readonly platform?: ClientPlatform;
+  /** Who asks, for a cluster that wants to know. */
+  readonly token?: string | undefined;
+  /** Allows sending the token without TLS. */
+  readonly insecure?: boolean | undefined;
+}
+
+export interface PollOptions extends Asking {
+  /** For a display that refreshes: keeps connections open, includes activity, and does not wait for slow nodes. */
+  readonly live?: boolean;
+}
+
+/** A report, or why there is none. */
+export interface NodeResult {
+  readonly report?: StatusResponse;
+  readonly error?: ClientError;
+  readonly silence?: Silence;
+}
+
+/** One slow node must not delay a live display of all the others. */
+const LIVE_WAIT_MS = 300;
+
+export class PolledNode implements Disposable {
+  readonly #address: ServerAddress;
+  readonly #platform: ClientPlatform;
+  readonly #client: RpcClient;
+  readonly #isLive: boolean;
+  readonly #timeoutMs: number;
+  #inFlight: Promise<void> | undefined;
+  #latest: NodeResult = {};
+  #latestMs = -Infinity;
+  #probed: Silence = "silent";
+
+  constructor(
+    address: ServerAddress,
+    { live = false, platform = runtimePlatform(), ...options }: PollOptions,
+  ) {
+    this.#address = address;
+    this.#platform = platform;
+    this.#client = new RpcClient({ ...options, platform, servers: [address], oneShot: !live });
+    this.#isLive = live;
+    this.#timeoutMs = options.timeoutMs;
+  }
+
+  /** Sends one status request, without diagnosing a failure. */
+  async fetch(): Promise<NodeResult> {
+    try {
+      return { report: await this.#client.status({ includeActivity: this.#isLive }) };
+    } catch (error) {
+      if (error instanceof ClientError) return { error };
+      throw error;
+    }
+  }
+
+  async poll(): Promise<NodeResult> {
+    const result = await (this.#isLive ? this.#fetchOrReuse() : this.fetch());
+    if (result.report !== undefined) return result;
+    const rejection = result.error && findRejection(result.error);
+    return { ...result, silence: rejection ?? (this.#isLive ? this.#probed : await this.#probe()) };
+  }
+
+  [Symbol.dispose](): void {
+    this.#client.close();
+  }
+
+  /** Falls back on a recent result if the node is slow. The request continues, for the next poll. */
+  async #fetchOrReuse(): Promise<NodeResult> {
+    this.#inFlight ??= this.#update().finally(() => this.#inFlight = undefined);
+    const timeout = Promise.withResolvers<void>();
+    const cancel = this.#platform.after(LIVE_WAIT_MS, timeout.resolve);
+    await Promise.race([this.#inFlight, timeout.promise]).finally(cancel);
+    return this.#recent;
+  }
+
+  async #update(): Promise<void> {
+    // The probe finishes long before a request to a dead node times out.
+    if (this.#recent.report === undefined) void this.#probe();
+    this.#latest = await this.fetch();
+    this.#latestMs = this.#platform.now();
+  }
+
+  get #recent(): NodeResult {
+    const isExpired = this.#latest.report !== undefined &&
+      this.#platform.now() - this.#latestMs > this.#timeoutMs;
+    return isExpired ? {} : this.#latest;
+  }
+
+  async #probe(): Promise<Silence> {
+    return this.#probed = await silenceAt(this.#address, this.#platform);
+  }
+}
