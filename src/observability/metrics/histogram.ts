@@ -77,11 +77,11 @@ export class Histogram {
     return this.#maxMs;
   }
 
-  /** The percentile for a `fraction` in (0, 1], accurate to one bucket. */
+  /** The percentile for a `fraction` in (0, 1], rounded up to its bucket's bound. */
   percentileMs(fraction: number): number {
-    if (Math.ceil(this.#count * fraction) === this.#count) return this.#maxMs;
-    const estimateMs = quantileMs(this.#buckets, fraction, this.#boundsMs) ?? NaN;
-    return Math.min(this.#maxMs, Math.max(this.#minMs, estimateMs));
+    let remaining = Math.ceil(this.#count * fraction);
+    const bucket = this.#buckets.findIndex((count) => (remaining -= count) <= 0);
+    return Math.min(this.#maxMs, this.#boundsMs[bucket] ?? Infinity);
   }
 
   /** Sample counts for coarser ranges with these ascending lower bounds. The first range includes smaller samples. */
@@ -105,17 +105,17 @@ export function bucketsSince(before: Buckets, now: Buckets): Buckets {
  * The time that a part of all things took at most: 0.99 for the 99th percentile. Undefined if there were none. Within a
  * bucket the times are taken as evenly spread, so this can be wrong by the width of a bucket.
  */
-export function quantileMs(buckets: Buckets, part: number, boundsMs = BOUNDS_MS): number | undefined {
+export function quantileMs(buckets: Buckets, part: number): number | undefined {
   const total = buckets.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
   const wanted = part * total;
   let below = 0;
   for (const [at, count] of buckets.entries()) {
-    const [from, to] = [boundsMs[at - 1] ?? 0, boundsMs[at]];
+    const [from, to] = [BOUNDS_MS[at - 1] ?? 0, BOUNDS_MS[at]];
     if (count > 0 && below + count >= wanted) {
       return to === undefined ? from : from + (to - from) * ((wanted - below) / count);
     }
     below += count;
   }
-  return boundsMs.at(-1);
+  return BOUNDS_MS.at(-1);
 }
