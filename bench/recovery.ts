@@ -48,7 +48,7 @@ const LAP_MS = 10_000;
 /** How far behind the leader a follower that has caught up may be: what is under way. */
 const CAUGHT_UP_ENTRIES = 1_000;
 /** What a node logs when a snapshot that was sent has become its state. */
-const INSTALLED = /has the state after entry \d+ from a snapshot/;
+const INSTALLED = { event: "snapshot_installed" };
 
 export interface RecoveryFigure {
   readonly part: string;

@@ -59,6 +59,7 @@ import { PeerListener } from "./peers/peer_listener.ts";
 import type { Platform, Ports } from "./platform.ts";
 import { peerProblemOf } from "./net/certificate_policy.ts";
 import { OTHER_DIGEST, pinSentence, recoverySentences } from "./lifecycle/recovery_messages.ts";
+import { namedEvent } from "../observability/log/log.ts";
 import { repeatedKindOf } from "./repeated_events.ts";
 import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./lifecycle/replica_options.ts";
 import { TurnClock } from "./loop/loop_clock.ts";
@@ -147,18 +148,27 @@ export class Node {
     this.#directory = watch.during(this.#loop.turn, "recovery", open, TOLD_RECOVERY_MS);
     try {
       requireOwnMembers(options, this.#directory.report.clusterUid);
-      for (const text of recoverySentences(this.#directory)) this.#log(`${this.#loop.turn} ${text}`);
-      if (store.hasOtherDigest) this.#log(`${this.#loop.turn} ${OTHER_DIGEST}`, { level: "warn" });
+      for (const [event, text] of Object.entries(recoverySentences(this.#directory))) {
+        this.#log(`${this.#loop.turn} ${text}`, namedEvent(event));
+      }
+      if (store.hasOtherDigest) {
+        this.#log(`${this.#loop.turn} ${OTHER_DIGEST}`, namedEvent("digest_mismatch", "warn"));
+      }
       this.#replica = this.#makeReplica(store);
       this.#addresses = parts.addresses ??
         { listensAt: this.#replica.addressOf(options.node) ?? notAMember(options) };
       this.#requirePinnedCluster();
       // Only a commit shows that the pin does not fit, and the last node of a new cluster never sees one.
       if (config.idPin !== undefined && !this.#isPinChecked) {
-        this.#log(`${this.#loop.turn} ${pinSentence(config)}`);
+        this.#log(`${this.#loop.turn} ${pinSentence(config)}`, namedEvent("cluster_pinned"));
       }
       const notice = elsewhereNotice(options.node, this.#addresses, this.#replica.addressOf(options.node));
-      if (notice !== undefined) this.#log(`${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`);
+      if (notice !== undefined) {
+        this.#log(
+          `${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`,
+          namedEvent("address_mismatch"),
+        );
+      }
     } catch (error) {
       this.letGo();
       throw error;

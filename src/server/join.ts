@@ -24,6 +24,7 @@ import {
   TroubleLog,
   uidOfDirectory,
 } from "../node/mod.ts";
+import { namedEvent } from "../observability/log/log.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
 const ATTEMPT = { timeoutMs: 2_000 };
@@ -117,7 +118,11 @@ async function waitForMembership(
       // The start checks this too. But nobody should be advised to register a node in the wrong cluster.
       ownUid ??= knowsMembers ? uidOfDirectory(files, dataDirectory) : "";
       requireOwnMembers({ ...options, members }, ownUid);
-      trouble.say("not a member", sentenceOfWaiting(members, options));
+      trouble.say(
+        "not a member",
+        sentenceOfWaiting(members, options),
+        namedEvent("awaiting_registration", "warn"),
+      );
     } else if (knowsMembers) {
       tell(`goes on with what its data directory says: ${members}`);
       return undefined;
@@ -126,7 +131,11 @@ async function waitForMembership(
       if (typeof report !== "string" && hasMember(report.configuration, node, "voter")) {
         return report.configuration;
       }
-      trouble.say("no answer", `waits to join: ${members}. The nodes of a new cluster start without joining`);
+      trouble.say(
+        "no answer",
+        `waits to join: ${members}. The nodes of a new cluster start without joining`,
+        namedEvent("join_retry", "warn"),
+      );
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }

@@ -6,6 +6,11 @@ import { HttpCluster } from "../http/http_node.ts";
 import { writeTokens } from "../http/token_files.ts";
 import { browserTest, openPage, requireOpenToAll } from "./browser.ts";
 import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
+import { redact } from "../node/redact.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/page.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** The page's watch begins a moment after its box was ticked. So one put may be missed. */
 async function putUntilShown(page: Page, store: Client, key: string, value: string): Promise<void> {
@@ -15,6 +20,13 @@ async function putUntilShown(page: Page, store: Client, key: string, value: stri
     await page.waitForTimeout(200);
     return await changed.count() > 0;
   });
+}
+
+/** Submits the confirmation dialog and returns the outcome that it shows. */
+async function confirmAction(page: Page): Promise<string> {
+  const dialog = page.getByRole("dialog");
+  await dialog.locator("button:not([type=button])").click();
+  return await dialog.getByRole("status").filter({ hasText: /\S/ }).innerText();
 }
 
 browserTest(
@@ -30,27 +42,26 @@ browserTest(
 
     const page = await openPage(browser);
     await page.goto(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`);
-    await page.getByRole("heading", { name: "All is well" }).waitFor();
+    await page.locator(".verdict.well").getByRole("heading").waitFor();
 
-    await page.getByRole("button", { name: /Plain keys/ }).click();
+    await page.locator(".spaces").getByRole("button").filter({ hasNotText: "shop" }).click();
     await page.getByRole("row", { name: "colour green" }).waitFor();
-    await page.getByLabel("Show changes as they happen").check();
-    await page.getByText("Nothing has changed since.").waitFor();
+    await page.locator(".store").getByRole("checkbox").check();
+    golden("no-changes", await page.locator(".changes .aside").innerText());
     await putUntilShown(page, store, "colour", "red");
 
-    await page.getByRole("button", { name: /Database shop/ }).click();
+    await page.getByRole("button", { name: /shop/ }).click();
     await page.getByRole("row", { name: /users.*1.*ada/ }).waitFor();
     await requireOpenToAll(page, "with keys");
 
     const { leader } = await store.cluster.members();
     const next = leader === 2 ? 3 : 2;
-    const actions = page.getByRole("group", { name: `Actions for node ${next}` });
-    await actions.getByRole("button", { name: "Let it lead" }).click();
+    const actions = page.getByRole("group", { name: `node ${next}` });
+    await actions.locator("[data-action=transfer]").click();
     await requireOpenToAll(page, "with a question");
-    await page.getByRole("dialog").getByRole("button", { name: "Let it lead" }).click();
-    await page.getByText(`Node ${next} leads now.`).waitFor();
+    golden("transferred", redact(await confirmAction(page), { next }));
     await page.keyboard.press("Escape");
-    await page.getByRole("img", { name: new RegExp(`node ${next} leads`) }).waitFor();
+    await page.getByRole("img", { name: new RegExp(`node ${next}\\b[^,]*\\blead`) }).waitFor();
     assertEquals((await store.cluster.members()).leader, next);
   },
 );
@@ -72,21 +83,20 @@ browserTest(
 
       const page = await openPage(browser);
       await page.goto(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`);
-      await page.getByLabel(/those who have a token/).fill("for-shop\u200b");
-      await page.getByRole("button", { name: "Look" }).click();
-      await page.getByRole("button", { name: "Plain keys under shop/" }).click();
+      await page.locator("#token").fill("for-shop\u200b");
+      await page.locator("form.lock").getByRole("button").click();
+      await page.getByRole("button", { name: "shop/" }).click();
       await page.getByRole("row", { name: "shop/colour green" }).waitFor();
       assertEquals(await page.getByText("bank/pin").count(), 0);
-      await page.getByLabel("Show changes as they happen").check();
+      await page.locator(".store").getByRole("checkbox").check();
       await putUntilShown(page, store, "shop/colour", "red");
 
       // The answer to an action does not come.
       await page.evaluate('sessionStorage.setItem("drafty token", "for-all")');
       await page.route("**/page/snapshot", (route) => route.abort());
       await page.reload();
-      await page.getByRole("button", { name: "Take a snapshot" }).click();
-      await page.getByRole("dialog").getByRole("button", { name: "Take a snapshot" }).click();
-      await page.getByText("It may have been done").waitFor();
+      await page.locator("[data-action=snapshot]").click();
+      golden("unknown-outcome", await confirmAction(page));
     } finally {
       Deno.removeSync(folder, { recursive: true });
     }

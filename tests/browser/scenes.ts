@@ -10,10 +10,9 @@ import type { Picture } from "../../src/diagnostics/overview/overview.ts";
 import { ASKING, follower, leader, report, UNANSWERED } from "../diagnostics/explain/node_reports.ts";
 import { answer, picture } from "../diagnostics/overview/responses.ts";
 
-/** How the page should sum it up, and the answers of the nodes after so many seconds. */
+/** A cluster state to display: the nodes' responses at each second. */
 export interface Scene {
   readonly name: string;
-  readonly verdict: string;
   readonly answers: (second: number) => readonly StatusResponse[];
 }
 
@@ -24,7 +23,6 @@ const AT_END = { lastLogIndex: LAST, durableIndex: LAST, commitIndex: LAST, last
 export const SCENES: readonly Scene[] = [
   {
     name: "healthy",
-    verdict: "All is well",
     answers: (second) => [
       seen(leader({ ...AT_END, followers: [upToDate(2), upToDate(3)] }), second, [2, 3]),
       seen(report(2, AT_END), second, [1]),
@@ -33,7 +31,6 @@ export const SCENES: readonly Scene[] = [
   },
   {
     name: "election",
-    verdict: "Nobody leads",
     answers: (second) => [
       seen(
         report(2, { ...AT_END, ...ASKING, term: 4, votes: [1, 3].map((id) => ({ id, ...UNANSWERED })) }),
@@ -45,7 +42,6 @@ export const SCENES: readonly Scene[] = [
   },
   {
     name: "lagging",
-    verdict: "Node 3 lags by 8213 entries",
     answers: (second) => {
       const behind = { lastLogIndex: 40_000, durableIndex: 39_900, commitIndex: 39_800, lastApplied: 39_600 };
       return [
@@ -60,7 +56,6 @@ export const SCENES: readonly Scene[] = [
   },
   {
     name: "partition",
-    verdict: "Node 3 does not follow the leader",
     answers: (second) => [
       seen(
         leader({ ...AT_END, followers: [upToDate(2), follower(3, { matchIndex: LAST, silentMs: 41_000 })] }),
@@ -78,7 +73,6 @@ export const SCENES: readonly Scene[] = [
   },
   {
     name: "full-disk",
-    verdict: "The disk of the leader, node 1, is full",
     answers: (second) => [
       seen(leader({ ...AT_END, writeObstacle: "noSpace", followers: [upToDate(2), upToDate(3)] }), second, [
         2,

@@ -7,6 +7,10 @@ import { exchangeWith } from "../http/test_server.ts";
 import { runtimePlatform } from "../../src/client/mod.ts";
 import { browserTest, keepPicture, openPage, requireOpenToAll } from "./browser.ts";
 import { pictureOf, type Scene, SCENES } from "./scenes.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/scenes.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const SCREENS = {
   light: { width: 1280, colorScheme: "light", reducedMotion: "no-preference" },
@@ -37,8 +41,10 @@ async function show(browser: Browser, url: string, scene: Scene): Promise<void> 
     return route.fulfill({ json: [{ space: "", pairCount: 41_200, sizeBytes: 9_300_000 }] });
   });
   await page.goto(url);
-  await page.getByRole("heading", { level: 1, name: scene.verdict }).waitFor();
-  await page.getByRole("button", { name: /Plain keys/ }).waitFor();
+  const summary = pictureOf(scene, 1).verdict.text;
+  golden(scene.name, summary);
+  await page.getByRole("heading", { level: 1, name: summary }).waitFor();
+  await page.locator(".spaces").getByRole("button").waitFor();
   for (const [screen, { width, ...media }] of Object.entries(SCREENS)) {
     await page.setViewportSize({ width, height: 900 });
     await page.emulateMedia(media);

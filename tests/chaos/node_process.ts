@@ -4,7 +4,9 @@
  * @module
  */
 import type { NodeAddress } from "../../src/config/mod.ts";
+import { formatLogRecord, type LogRecord, parseLogLine } from "../../src/platform/deno/log_formats.ts";
 import { PROGRAM_PATH } from "./program.ts";
+import { type LogFilter, matchesFilter } from "../node/recorded_log.ts";
 
 /** What a node needs, and no more: a node that wants more must fail here. */
 const PERMISSIONS = ["--allow-net", "--allow-read", "--allow-write"];
@@ -12,13 +14,13 @@ const KEPT_LOG_LINES = 2_000;
 const SHOWN_LOG_LINES = 25;
 const START_LIMIT_MS = 30_000;
 
-/** The command that runs drafty with these arguments. What a node logs is for people. */
+/** The command that runs drafty with these arguments. A node logs text unless `--log` is given. */
 export function draftyCommand(
   args: readonly string[],
   program = PROGRAM_PATH,
   permissions = PERMISSIONS,
 ): Deno.Command {
-  const form = args[0] === "--node" ? ["--log", "text"] : [];
+  const form = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
   return new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--no-prompt", ...permissions, program, ...args, ...form],
     stdin: "null",
@@ -61,7 +63,7 @@ export class NodeProcess {
   #running: Running | undefined;
   #isEndExpected = false;
   #isPaused = false;
-  #log: string[] = [];
+  #log: LogRecord[] = [];
 
   /** @param onSurprise told when the process ends though nobody asked it to */
   constructor(address: NodeAddress, args: readonly string[], onSurprise: (sentence: string) => void) {
@@ -94,16 +96,21 @@ export class NodeProcess {
 
   /** What it said last, over all its lives. */
   get log(): readonly string[] {
-    return this.#log;
+    return this.#log.map(formatLogRecord);
   }
 
-  countLogged(pattern: RegExp): number {
-    return this.#log.filter((line) => pattern.test(line)).length;
+  /** The text of each log record that matches. */
+  logged(filter: LogFilter): string[] {
+    return this.#log.filter((record) => matchesFilter(record, filter)).map(({ text }) => text);
+  }
+
+  countLogged(filter: LogFilter): number {
+    return this.logged(filter).length;
   }
 
   /** The end of the log, for a person who looks for what went wrong. */
   lastLines(): string {
-    const lines = this.#log.slice(-SHOWN_LOG_LINES).map((line) => `  ${line}`);
+    const lines = this.log.slice(-SHOWN_LOG_LINES).map((line) => `  ${line}`);
     return [`node ${this.id} (${this.isRunning ? "running" : "not running"}) said last:`, ...lines].join(
       "\n",
     );
@@ -112,12 +119,13 @@ export class NodeProcess {
   /** Starts the process. Resolves when it listens; rejects when it ends before. */
   async start(): Promise<void> {
     if (this.#running !== undefined) throw new Error(`node ${this.id} runs already`);
-    const child = draftyCommand(this.#args, this.program, this.permissions).spawn();
+    const child = draftyCommand([...this.#args, "--log", "json"], this.program, this.permissions).spawn();
     const isReady = Promise.withResolvers<void>();
     const running: Running = {
       child,
       isReady,
-      outputs: [this.#keepLog(child.stdout), this.#keepLog(child.stderr)],
+      // A node prints its first line on stdout once it is listening.
+      outputs: [this.#keepLog(child.stdout, isReady.resolve), this.#keepLog(child.stderr)],
     };
     this.#running = running;
     this.#isEndExpected = false;
@@ -199,20 +207,19 @@ export class NodeProcess {
     this.#onSurprise(`node ${this.id} ended by itself with exit code ${code}${hint}`);
   }
 
-  async #keepLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> {
+  async #keepLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>, onOutput?: () => void): Promise<void> {
     let rest = "";
     for await (const text of stream.pipeThrough(new TextDecoderStream())) {
       const lines = (rest + text).split("\n");
       rest = lines.pop() ?? "";
       for (const line of lines) this.#take(line);
+      onOutput?.();
     }
     if (rest !== "") this.#take(rest);
   }
 
   #take(line: string): void {
-    this.#log.push(line);
+    this.#log.push(parseLogLine(line));
     if (this.#log.length > KEPT_LOG_LINES * 2) this.#log = this.#log.slice(-KEPT_LOG_LINES);
-    // The first line on stdout is printed once the node listens.
-    if (line.startsWith(`node ${this.id} of cluster `)) this.#running?.isReady.resolve();
   }
 }

@@ -51,8 +51,7 @@ for (const call of ["fdatasync", "write"] as const) {
         const endMs = (end - failure.time) * 1_000;
         console.log(`the node was gone ${endMs.toFixed(1)} ms after the failed ${call}`);
         assertLess(endMs, END_LIMIT_MS);
-        const said = node.log.filter((line) => line.includes("node 1 ends: "));
-        assertEquals(said.length, 1);
+        assertEquals(node.countLogged({ event: "stopped" }), 1);
         assertEquals(problemsOf(storedLogs(cluster), acknowledged.length, acknowledged), []);
       });
     },
@@ -101,8 +100,8 @@ await testWithStrace("a write call that lies about what it wrote is found at the
     await follower.start();
     await cluster.waitForEqualApplied();
     assertEquals(Deno.readFileSync(path), damaged, "a damaged log must be left as it is");
-    assertEquals(follower.countLogged(/finds its disk damaged: .*corrupt at byte \d+/), 1);
-    assertEquals(follower.countLogged(/takes part again, from term \d+ on/), 1);
+    assertEquals(follower.countLogged({ event: "disk_damaged", text: /byte \d+/ }), 1);
+    assertEquals(follower.countLogged({ event: "rejoined", term: /^[1-9]/ }), 1);
     assertEquals(new TextDecoder().decode(await client.get("key")), "after");
   });
 });
@@ -148,13 +147,17 @@ testOnProcesses("a node on a full file system goes on by itself once there is sp
     await node.start();
   }
   // Its disk takes a part of a batch, then nothing: a real short write. The other two go on.
-  for (let count = 0; node.countLogged(/has no room to write/) === 0; count++) {
+  for (let count = 0; node.countLogged({ event: "write_obstacle", obstacle: "noSpace" }) === 0; count++) {
     acknowledged.push(await put(client, `${count} ${"x".repeat(1_500)}`));
     assertLess(count, 10_000);
   }
   acknowledged.push(await put(client, "without room on node 3"));
   await full.resize(TMPFS_BYTES * 64);
-  await eventually("node 3 to have room", 5_000, () => node.countLogged(/can write again/) === 1);
+  await eventually(
+    "node 3 to have room",
+    5_000,
+    () => node.countLogged({ event: "write_obstacle", obstacle: "none" }) === 1,
+  );
   acknowledged.push(await put(client, "there is space again"));
   const applied = await cluster.waitForEqualApplied();
   assertEquals(await cluster.terminateAll(), [0, 0, 0]);

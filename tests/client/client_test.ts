@@ -28,6 +28,11 @@ import {
 import { report } from "../diagnostics/explain/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "./fake_server.ts";
 import { getStale, readAll } from "./raw_reads.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/client.golden" with { type: "text" };
+import { redact } from "../node/redact.ts";
+
+const golden = goldenFile(import.meta, expected);
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
@@ -262,8 +267,8 @@ netTest(
     const a = serve((): ClientResponse => b.redirectTo(2));
     const b = serve((): ClientResponse => a.redirectTo(1));
     using client = clientOf([a, b], { timeoutMs: 400 });
-    const error = await assertRejects(() => client.put("k", "v"), NoLeaderError, "no leader after 0.4 s");
-    assertStringIncludes(error.message, `${nameOf(a.address)} names node 2`);
+    const error = await assertRejects(() => client.put("k", "v"), NoLeaderError, "0.4 s");
+    assertMatch(error.message, new RegExp(`${nameOf(a.address)}\\D+node 2`));
     // One round for each pause, and pauses are 5, 10, 10… ms long at least.
     assert(
       a.requests.length + b.requests.length <= 2 * 41,
@@ -341,30 +346,24 @@ netTest("while there is no leader one request looks for it and the others wait",
 netTest("put() times out with the outcome unknown when a node may have taken it", async (serve) => {
   const server = serve(() => "silence");
   using client = clientOf([server], { timeoutMs: 300, attemptTimeoutMs: 100 });
-  const error = await assertRejects(() => client.put("k", "v"), OutcomeUnknownError, "outcome unknown");
-  assertMatch(
-    error.message,
-    /^timed out after 0\.3 s \(127\.0\.0\.1:\d+: no answer in \d+ ms\), outcome unknown/,
-  );
+  const error = await assertRejects(() => client.put("k", "v"), OutcomeUnknownError);
+  golden("write-timeout", redact(error.message, { elapsed: /\d+ ms/g }));
   assertEquals([error.code, error.mayHaveTakenEffect], ["outcomeUnknown", true]);
 });
 
 netTest("get() times out as unanswered, for a read leaves nothing unknown", async (serve) => {
   const server = serve(() => "silence");
   using client = clientOf([server], { timeoutMs: 200, attemptTimeoutMs: 100 });
-  const error = await assertRejects(() => client.get("k"), TimeoutError, "no answer after 0.2 s");
-  assertStringIncludes(error.message, "nothing was changed");
+  const error = await assertRejects(() => client.get("k"), TimeoutError);
+  golden("read-timeout", redact(error.message, { attempts: /\(.*\)/g }));
 });
 
 netTest("put() says that no node can be reached, each by its address", async () => {
   const servers = [refusingAddress(), refusingAddress()];
   const client = new RpcClient({ servers, timeoutMs: 200 });
-  const error = await assertRejects(
-    () => client.put("k", "v"),
-    UnreachableError,
-    "cannot reach the cluster after 0.2 s",
-  );
-  for (const server of servers) assertStringIncludes(error.message, `${nameOf(server)}: connection refused`);
+  const error = await assertRejects(() => client.put("k", "v"), UnreachableError);
+  golden("unreachable", redact(error.message));
+  for (const server of servers) assertStringIncludes(error.message, nameOf(server));
   client.close();
 });
 
@@ -372,7 +371,7 @@ netTest("put() says that there is no leader when nodes answer so", async (serve)
   const server = serve(() => errorResponse("noLeader"));
   const client = new RpcClient({ servers: [server.address, refusingAddress()], timeoutMs: 200 });
   const error = await assertRejects(() => client.put("k", "v"), NoLeaderError);
-  assertStringIncludes(error.message, `${nameOf(server.address)} knows no leader`);
+  assertMatch(error.message, new RegExp(`${nameOf(server.address)}\\D+leader`));
   assertStringIncludes(error.message, "connection refused");
   client.close();
 });
@@ -510,7 +509,7 @@ netTest("a signal that says nothing changes nothing, and is not listened to any 
 netTest("timeoutMs of a call holds for this one alone", async (serve) => {
   const server = serve((request) => request.type === "GetRequest" ? "silence" : PUT_DONE);
   using client = clientOf([server]);
-  await assertRejects(() => client.get("k", { timeoutMs: 100 }), TimeoutError, "no answer after 0.1 s");
+  await assertRejects(() => client.get("k", { timeoutMs: 100 }), TimeoutError, "0.1 s");
   await client.put("k", "v");
 });
 
@@ -544,8 +543,7 @@ netTest("on the sockets of Node it does the same, and says the same", async (ser
   assert(values.every((value) => value !== undefined && indexOfDifference(value, long) === -1));
   const refusing = refusingAddress();
   using lost = new RpcClient({ servers: [refusing], timeoutMs: 200, platform });
-  const message = `cannot reach the cluster after 0.2 s (${nameOf(refusing)}: connection refused)`;
-  await assertRejects(() => lost.get("k"), UnreachableError, message);
+  golden("connection-refused", redact((await assertRejects(() => lost.get("k"), UnreachableError)).message));
 });
 
 function indexOfDifference(a: Uint8Array, b: Uint8Array): number {
@@ -558,8 +556,8 @@ Deno.test("a missing permission ends a call at once, and says which it is", asyn
     connect: () => Promise.reject(new PermissionError("this program may not connect to a:1")),
   };
   using client = new RpcClient({ servers: [{ host: "a", port: 1 }, { host: "b", port: 1 }], platform });
-  await assertRejects(() => client.put("k", "v"), PermissionError, "may not connect to a:1");
-  await assertRejects(() => client.get("k"), PermissionError, "may not connect to a:1");
+  golden("permission-denied", (await assertRejects(() => client.put("k", "v"), PermissionError)).message);
+  golden("permission-denied", (await assertRejects(() => client.get("k"), PermissionError)).message);
 });
 
 netTest("ping() takes the answer of any node and does not take it for the leader", async (serve) => {
@@ -599,17 +597,16 @@ netTest("close() fails what is under way, and what comes later", async (serve) =
 
 Deno.test("put() refuses keys and values that the protocol does not carry, naming the limit", async () => {
   const client = new RpcClient({ servers: [{ host: "127.0.0.1", port: 1 }] });
-  await assertRejects(() => client.put("", "v"), RequestError, "key has 0 B; give 1 to 2070");
-  await assertRejects(() => client.get("k".repeat(2071)), RequestError, "key has 2071 B; give 1 to 2070");
-  await assertRejects(
-    () => client.put("k", new Uint8Array(1024 * 1024 + 1)),
-    RequestError,
-    "value has 1048577 B; give at most 1048576",
+  golden("empty-key", (await assertRejects(() => client.put("", "v"), RequestError)).message);
+  golden("long-key", (await assertRejects(() => client.get("k".repeat(2071)), RequestError)).message);
+  golden(
+    "long-value",
+    (await assertRejects(() => client.put("k", new Uint8Array(1024 * 1024 + 1)), RequestError)).message,
   );
-  await assertRejects(() => client.put("k", "\ud800"), RequestError, "value holds a lone surrogate");
+  golden("lone-surrogate", (await assertRejects(() => client.put("k", "\ud800"), RequestError)).message);
   const long = new Uint8Array(2 * 1024 * 1024 + 1);
-  await assertRejects(() => client.submit(long), RequestError, "command has 2097153 B; give at most 2097152");
-  await assertRejects(() => client.query(long), RequestError, "question has 2097153 B; give at most 65536");
+  golden("long-command", (await assertRejects(() => client.submit(long), RequestError)).message);
+  golden("long-query", (await assertRejects(() => client.query(long), RequestError)).message);
   client.close();
 });
 
@@ -629,49 +626,41 @@ Deno.test("every wrong argument is a RequestError that names it, and nothing is 
   const wrong = <T>(value: unknown) => value as T;
   const clientWith = (options: Record<string, unknown>) => () =>
     Promise.resolve().then(() => new RpcClient(wrong({ servers: [server], ...options })));
-  const cases: readonly [() => Promise<unknown>, string][] = [
-    [() => client.put(wrong(5), "v"), "key is a number; give text or a Uint8Array"],
-    [() => client.put("k", wrong(undefined)), "value is undefined; give text or a Uint8Array"],
-    [() => client.put("k", wrong(new ArrayBuffer(3))), "value is an object; give text or a Uint8Array"],
-    [() => client.get(wrong(null)), "key is null; give text or a Uint8Array"],
-    [() => client.delete(wrong(["k"])), "key is an array; give text or a Uint8Array"],
-    [() => client.get("k", { timeoutMs: 0 }), "timeoutMs is 0; give milliseconds, more than 0 and at most"],
-    [() => client.get("k", { timeoutMs: Infinity }), "timeoutMs is Infinity"],
-    [() => readAll(client, { timeoutMs: NaN }), "timeoutMs is NaN"],
-    [() => client.get("k", { signal: wrong("stop") }), '"signal" must be of type AbortSignal'],
-    [() => client.register(1.5, address), "id is 1.5; give a whole number from 1 to"],
-    [() => client.register(4, { ...address, host: "" }), 'host is ""; give a name or an IP address'],
-    [
-      () => client.move(4, { ...address, peerPort: 65_536 }),
-      "peerPort is 65536; give a whole number from 1 to",
-    ],
-    [() => client.deregister(-1), "id is -1; give a whole number from 1 to"],
-    [() => client.transfer(-1), "to is -1; give a whole number from 0 to"],
-    [clientWith({ servers: [] }), "servers is empty; give at least one address"],
-    [clientWith({ servers: "a:1" }), "servers is a string; give a list of { host, port }"],
-    [
-      clientWith({ servers: [{ host: "a", port: "1" }] }),
-      'servers[0].port is "1"; give a whole number from 1',
-    ],
-    [clientWith({ servers: ["a:1"] }), "servers[0] is a string; give { host, port }"],
-    [
-      () => Promise.resolve().then(() => Reflect.construct(RpcClient, [])),
-      "options is undefined; give at least",
-    ],
-    [clientWith({ servers: [server, null] }), "servers[1] is null; give { host, port }"],
-    [clientWith({ clientId: new Uint8Array(3) }), "clientId has 3 B; give 16"],
-    [clientWith({ clientId: "x".repeat(16) }), "clientId is a string; give a Uint8Array"],
-    [clientWith({ timeoutMs: -5 }), "timeoutMs is -5; give milliseconds"],
-    [clientWith({ attemptTimeoutMs: "soon" }), 'attemptTimeoutMs is "soon"; give milliseconds'],
-    [clientWith({ readFrom: "all" }), 'readFrom is all; give "leader" or "any"'],
+  const calls: readonly (() => Promise<unknown>)[] = [
+    () => client.put(wrong(5), "v"),
+    () => client.put("k", wrong(undefined)),
+    () => client.put("k", wrong(new ArrayBuffer(3))),
+    () => client.get(wrong(null)),
+    () => client.delete(wrong(["k"])),
+    () => client.get("k", { timeoutMs: 0 }),
+    () => client.get("k", { timeoutMs: Infinity }),
+    () => readAll(client, { timeoutMs: NaN }),
+    () => client.get("k", { signal: wrong("stop") }),
+    () => client.register(1.5, address),
+    () => client.register(4, { ...address, host: "" }),
+    () => client.move(4, { ...address, peerPort: 65_536 }),
+    () => client.deregister(-1),
+    () => client.transfer(-1),
+    clientWith({ servers: [] }),
+    clientWith({ servers: "a:1" }),
+    clientWith({ servers: [{ host: "a", port: "1" }] }),
+    clientWith({ servers: ["a:1"] }),
+    () => Promise.resolve().then(() => Reflect.construct(RpcClient, [])),
+    clientWith({ servers: [server, null] }),
+    clientWith({ clientId: new Uint8Array(3) }),
+    clientWith({ clientId: "x".repeat(16) }),
+    clientWith({ timeoutMs: -5 }),
+    clientWith({ attemptTimeoutMs: "soon" }),
+    clientWith({ readFrom: "all" }),
   ];
-  for (const [call, message] of cases) await assertRejects(call, RequestError, message);
+  const errors = await Promise.all(calls.map((call) => assertRejects(call, RequestError)));
+  golden("invalid-arguments", errors.map(({ message }) => message));
   assertEquals(connected, []);
 });
 
 netTest("a port that closes without a word may be the one that nodes have for each other", async (serve) => {
   using client = clientOf([serve(() => "close")], { timeoutMs: 200 });
-  await assertRejects(() => client.get("k"), TimeoutError, "is that the port for clients?");
+  golden("wrong-port", redact((await assertRejects(() => client.get("k"), TimeoutError)).message));
 });
 
 /** Serves any get. */

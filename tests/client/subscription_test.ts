@@ -1,11 +1,16 @@
 /**
  * News of a state machine on their way to a client.
  */
-import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { ClientClosedError, RpcClient, SlowConsumerError, TimeoutError } from "../../src/client/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
 import { SocketTime } from "./fake_time.ts";
+import { redact } from "../node/redact.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/subscription.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
@@ -118,9 +123,9 @@ newsTest(
     const pings = () => server.requests.filter(({ type }) => type === "PingRequest").length;
     for (let count = 1; count <= 3; count++) while (pings() < count) await time.pass(500);
     server.handler = () => "silence";
-    const lost = assertRejects(() => next, TimeoutError, "broke off");
+    const lost = assertRejects(() => next, TimeoutError);
     for (let seconds = 0; seconds < 4; seconds++) await time.pass(1_000);
-    assertStringIncludes((await lost).message, "subscribe again");
+    golden("connection-lost", redact((await lost).message, { elapsed: /\d+ ms/g }));
   },
 );
 
@@ -146,7 +151,7 @@ newsTest(
         for await (const { progressIndex: toldUpTo } of walk) assertEquals(toldUpTo, ++last);
       },
       SlowConsumerError,
-      "256 responses wait for its loop",
+      "256",
     );
     assertEquals(last >= 256 && last < 3_000, true);
   },

@@ -12,6 +12,10 @@ import {
 } from "../../src/client/mod.ts";
 import { member, report, voters } from "../diagnostics/explain/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, type Reply } from "./fake_server.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/token.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
@@ -94,8 +98,7 @@ Deno.test("what is no token is refused, and not shown", () => {
       () => new RpcClient({ servers: [{ host: "h", port: 1 }], token }),
       RequestError,
     );
-    const wanted = "give 1 to 512 of plain ASCII, without spaces";
-    assertEquals(message, `token has ${token.length} characters; ${wanted}`);
+    golden(`invalid-length-${token.length}`, message);
   }
 });
 

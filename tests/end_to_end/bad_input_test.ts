@@ -13,6 +13,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";
+import type { LogFilter } from "../node/recorded_log.ts";
 
 const NOISE_COUNT = 50;
 const IDLE_COUNT = 1_000;
@@ -25,7 +26,7 @@ const encoder = new TextEncoder();
 interface Nuisance {
   readonly name: string;
   readonly messages: readonly Uint8Array[];
-  readonly said: RegExp;
+  readonly said: LogFilter;
 }
 
 testOnProcesses("a node closes connections that send nonsense or nothing, and goes on serving", async () => {
@@ -42,13 +43,13 @@ testOnProcesses("a node closes connections that send nonsense or nothing, and go
     await sendNonsense(node, clientPort, nuisances("client", clientFrame()));
     await sendNonsense(node, peerPort, nuisances("peer", peerFrame(cluster, node.id)));
     await sendHalf(clientPort, clientFrame());
-    await assertLogged(node, /client-connection-\d+: closed, incomplete frame: \d+ of .*\d+ B/, { upTo: 1 });
+    await assertLogged(node, { trouble: "client truncated" }, { upTo: 1 });
     await stopped;
-    await assertLogged(node, /client-connection-\d+: closed, incomplete frame: \d+ B after 5 s/, { upTo: 1 });
+    await assertLogged(node, { trouble: "client incomplete", text: /\b5 s/ }, { upTo: 1 });
     const acknowledgedBefore = writing.count;
     await Promise.all([floodWithIdle(clientPort), floodWithIdle(peerPort)]);
     // Of 2,000 closed connections there is a line for each kind and port, and now and then a summary.
-    await assertLogged(node, /closed, (silent for|more than)/, { upTo: 16 });
+    await assertLogged(node, { trouble: / (idle|capacity)$/ }, { upTo: 16 });
     assertGreater(writing.count, acknowledgedBefore);
     assertEquals((await cluster.status(node.id))?.node, node.id);
     await writing.stop();
@@ -65,13 +66,13 @@ async function sendNonsense(node: NodeProcess, port: number, nuisances: readonly
 }
 
 /** Waits for a line (it arrives after the connection is closed) and sees that there are not many. */
-async function assertLogged(node: NodeProcess, pattern: RegExp, { upTo }: { upTo: number }): Promise<void> {
+async function assertLogged(node: NodeProcess, filter: LogFilter, { upTo }: { upTo: number }): Promise<void> {
   await eventually(
-    `node ${node.id} to log ${pattern}`,
+    `node ${node.id} to log ${Deno.inspect(filter)}`,
     CLOSING_LIMIT_MS,
-    () => node.countLogged(pattern) > 0,
+    () => node.countLogged(filter) > 0,
   );
-  assertLessOrEqual(node.countLogged(pattern), upTo, `too many lines like ${pattern}`);
+  assertLessOrEqual(node.countLogged(filter), upTo, `too many lines like ${Deno.inspect(filter)}`);
 }
 
 function nuisances(kind: "client" | "peer", frame: Uint8Array): Nuisance[] {
@@ -86,15 +87,15 @@ function nuisances(kind: "client" | "peer", frame: Uint8Array): Nuisance[] {
   const flipped = frame.slice();
   flipped[flipped.length - 1] = (flipped.at(-1) ?? 0) ^ 1;
   const http = encoder.encode("GET / HTTP/1.1\r\nHost: drafty\r\n\r\n");
-  const line = (problem: string) => new RegExp(`${kind}-connection-\\d+: closed, .*${problem}`);
+  const line = (code: string, text: RegExp) => ({ trouble: `${kind} ${code}`, luid: /-connection-/, text });
   return [
     {
       name: "noise and HTTP",
       messages: [http, ...noise],
-      said: line("not packraft \\(got 47 45 54 20; HTTP\\?"),
+      said: line("badMagic", /47 45 54 20.*HTTP/),
     },
-    { name: "a huge length", messages: [huge], said: line("frame 429\\d+ B exceeds 4194304") },
-    { name: "a flipped bit", messages: [flipped, flipped], said: line("checksum") },
+    { name: "a huge length", messages: [huge], said: line("badFrameLength", /429\d+.*4194304/) },
+    { name: "a flipped bit", messages: [flipped, flipped], said: line("badChecksum", /checksum/) },
   ];
 }
 

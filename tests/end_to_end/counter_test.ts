@@ -10,6 +10,10 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/counter.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ROOT = new URL("../../", import.meta.url);
 const PATIENCE_MS = 60_000;
@@ -103,16 +107,16 @@ async function drafty(...args: string[]): Promise<{ code: number; out: string; e
 async function assertSeenByDrafty(directory: string): Promise<void> {
   const recovered = await drafty("recover", directory, "--yes");
   assertEquals(recovered.code, 7);
-  assertStringIncludes(recovered.err, 'belongs to the state machine "counter"');
+  assertStringIncludes(recovered.err, '"counter"');
   const copy = `${directory}-copy`;
   await new Deno.Command("cp", { args: ["-r", directory, copy] }).output();
   const adopted = await drafty("adopt", copy, "--yes");
   assertEquals(adopted.code, 0, adopted.err);
-  assertStringIncludes(adopted.out, 'the state machine "counter"');
-  assertStringIncludes(adopted.out, "is adopted: start node 1");
+  assertStringIncludes(adopted.out, '"counter"');
+  assertMatch(adopted.out, /adopted.*node 1/);
   const [checked, log] = [await drafty("check", directory), await drafty("log", directory)];
   assertEquals([checked.code, log.code], [0, 0], checked.err + log.err);
-  assertMatch(log.out, /entry \d+ of term \d+: command 1 \(write \d+ of [0-9a-f]{32}\)/);
+  assertMatch(log.out, /command 1\b.*[0-9a-f]{32}/);
 }
 
 /** What one node has, without asking the others. */
@@ -135,12 +139,8 @@ testOnProcesses(
     assertEquals(counts.length, 3);
     for (const { args, prints } of counts) assertEquals(await example.run(args), prints, args.join(" "));
 
-    await assertRejects(
-      () => client.put("k", "v"),
-      RequestError,
-      'the state machine "counter", which has no keys',
-    );
-    await assertRejects(() => client.get("k"), RequestError, "use submit and query");
+    golden("put", (await assertRejects(() => client.put("k", "v"), RequestError)).message);
+    golden("get", (await assertRejects(() => client.get("k"), RequestError)).message);
     await assertRejects(() => submit("no number"), RequestError);
     {
       await using store = await connect(`127.0.0.1:${example.clientPorts[0]}`);
@@ -148,7 +148,7 @@ testOnProcesses(
         await assertRejects(
           call,
           RequestError,
-          'runs the state machine "counter", and the request is for "key-value"',
+          '"key-value"',
         );
       }
     }

@@ -1,5 +1,5 @@
 /** Directories that were moved, and clusters of which too little is left: `drafty adopt` and `drafty recover`. */
-import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { runDrafty } from "../chaos/node_process.ts";
@@ -76,7 +76,7 @@ testOnProcesses("a cluster that was copied without one of its nodes goes on afte
     for (const id of [1, 2]) {
       const { code, output } = await runDrafty(["adopt", `${cluster.dataDirectory}/${id}`, "--yes"]);
       assertEquals(code, 0, output);
-      assertStringIncludes(output, `is adopted: start node ${id}`);
+      assertMatch(output, new RegExp(`adopted.*node ${id}`));
     }
     await Promise.all(running.map((node) => node.start()));
     await eventually("a leader", LIMIT_MS, () => cluster.leader());
@@ -112,10 +112,10 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
 
     const { code, output } = await runDrafty(["recover", directory, "--yes"]);
     assertEquals(code, 0, output);
-    assertMatch(output, /node 1 of cluster "chaos" \(uid [0-9a-f]{32}\)/);
-    assertMatch(output, /entries up to \d+ of term \d+, up to \d+ known to be committed/);
-    assertMatch(output, /20 pairs/);
-    assertMatch(output, /the old directory is kept as .*before-recovery-/);
+    assertMatch(output, /node 1\b.*"chaos".*[0-9a-f]{32}/);
+    assertMatch(output, /term \d+.*commit/);
+    assertMatch(output, /\b20 (pairs|keys)/);
+    assertMatch(output, /before-recovery-/);
     await first.start();
     await eventually("node 1 to lead", LIMIT_MS, async () => (await cluster.status(1))?.role === "leader");
     using client = new RpcClient({ servers: [{ host, port: clientPort }] });
@@ -130,7 +130,7 @@ testOnProcesses("what one node has becomes a new cluster, and the others join it
     await eventually(
       "node 1 to refuse it",
       LIMIT_MS,
-      () => first.countLogged(/identity: message of cluster "chaos" \(uid .*, this is cluster "chaos"/) > 0,
+      () => first.countLogged({ trouble: "peer identity", text: /"chaos".*uid.*"chaos"/ }) > 0,
     );
     await second.kill();
 

@@ -72,7 +72,7 @@ for (const call of ["fdatasync", "fsync", "rename", "unlink"] as const) {
         console.log(
           `${call} ${when}: gone ${endMs.toFixed(1)} ms after it failed, ${acknowledged.length} writes kept`,
         );
-        assertEquals(cluster.node(1).countLogged(/ node 1 ends: /), 1);
+        assertEquals(cluster.node(1).countLogged({ event: "stopped" }), 1);
         await assertNothingLost(cluster, acknowledged);
       }
     },

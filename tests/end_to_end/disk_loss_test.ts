@@ -54,10 +54,10 @@ testOnProcesses(
         const [path] = filesOf(directory, kind);
         assert(path !== undefined);
         flip(path, 700);
-        const foundBefore = cluster.node(id).countLogged(/finds its disk damaged/);
+        const foundBefore = cluster.node(id).countLogged({ event: "disk_damaged" });
         await cluster.node(id).start();
         await cluster.waitForEqualApplied();
-        assertEquals(cluster.node(id).countLogged(/finds its disk damaged/), foundBefore + 1);
+        assertEquals(cluster.node(id).countLogged({ event: "disk_damaged" }), foundBefore + 1);
         // Now it is needed.
         const other = [1, 2, 3].find((node) => node !== id) ?? 0;
         await cluster.node(other).kill();
@@ -103,9 +103,7 @@ testOnProcesses(
       const at = wiped.findIndex((node) => !node.isRunning);
       assertEquals(await codes[at], 4);
       assertEquals(
-        wiped[at]?.countLogged(
-          / node \d ends: .*does not hold what node \d once promised.*Nothing was changed.*drafty recover/,
-        ),
+        wiped[at]?.countLogged({ event: "stopped", exit_code: 4, text: /drafty recover/ }),
         1,
       );
       assertEquals(await cluster.leader(), undefined);
@@ -128,7 +126,7 @@ testOnProcesses("a damaged log that nobody else has ends the node with 5, and is
     await started;
     await eventually("the node to end", LIMIT_MS, () => !node.isRunning);
     assertEquals([await code, Deno.readFileSync(path)], [node.isRunning ? -1 : 5, damaged]);
-    assertEquals(node.countLogged(/ node 1 ends: .*corrupt at byte \d+ \(entry \d+\).*drafty check/), 1);
+    assertEquals(node.countLogged({ event: "stopped", exit_code: 5, text: /byte \d+.*drafty check/ }), 1);
   });
 });
 

@@ -92,7 +92,7 @@ for (const [what, request] of Object.entries(UNREAD)) {
         }
         await eventually("a connection that is closed", PATIENCE_MS, async () => {
           assertLessOrEqual(await figureOf(node, "used_bytes", "http_responses"), limitBytes);
-          return node.countLogged(/closed, took nothing of an answer for 5 s while others waited/) > 0;
+          return node.countLogged({ trouble: "stalled", text: /limits\.frame_timeout_ms/ }) > 0;
         });
         await kv.set(["short"], 1);
         assertEquals((await kv.get(["short"])).value, 1);
@@ -125,7 +125,7 @@ testOnProcesses(
         const mostBytes = limitBytes + (connections + 1) * 2 * frameBytes;
         assertLessOrEqual(await figureOf(node, "used_bytes", "http_frames"), mostBytes);
         await eventually("a connection that is closed", PATIENCE_MS, () => {
-          return node.countLogged(/closed, has left \d+ B of its watches unread/) > 0;
+          return node.countLogged({ trouble: "stalled", text: /watch/ }) > 0;
         });
       }
       await untilNothingCounts(node);

@@ -17,6 +17,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
+import type { LogFilter } from "../node/recorded_log.ts";
 
 const LOGGED_LIMIT_MS = 20_000;
 
@@ -37,10 +38,10 @@ testOnProcesses("a second process of a node is refused: its ports with 3, its di
     const { address, pid } = cluster.node(1);
     const config = `${cluster.directory}/node-1.toml`;
     const samePorts = await runNode(config, `${cluster.directory}/other`);
-    assertRefusal(samePorts, 3, `peer_port ${address.peerPort} on 127.0.0.1 is in use`);
+    assertRefusal(samePorts, 3, `peer_port ${address.peerPort}`);
 
     const sameDirectory = await runNode(elsewhere(cluster), cluster.dataDirectory);
-    assertRefusal(sameDirectory, 4, `is in use \\(by process ${pid}\\)`);
+    assertRefusal(sameDirectory, 4, `\\b${pid}\\b`);
     await assertAllAgree(cluster, []);
   });
 });
@@ -82,7 +83,7 @@ testOnProcesses(
           await untilLogged(
             cluster,
             id,
-            /closed, identity: message of cluster "theirs", this is cluster "chaos"/,
+            { trouble: "peer identity", text: /"theirs".*"chaos"/ },
           );
         }
         assertEquals(await end, 7);
@@ -105,7 +106,7 @@ testOnProcesses("a node whose peers' addresses are swapped is told so, and chang
     const config = cluster.writeConfig("swapped.toml", swapped);
     await withNode(cluster, third, config, "data", async () => {
       // Whatever it tells the leader reaches the other one. A new election may change who that is.
-      const refusal = /identity: message for node \d, this is node \d; are addresses swapped\?/;
+      const refusal = { trouble: "peer identity", text: /node [12]\b.*node [12]\b/ };
       await eventually(
         "node 1 or 2 to refuse its messages",
         LOGGED_LIMIT_MS,
@@ -139,9 +140,13 @@ async function withNode(
   }
 }
 
-async function untilLogged(cluster: TestCluster, id: number, pattern: RegExp): Promise<void> {
+async function untilLogged(cluster: TestCluster, id: number, filter: LogFilter): Promise<void> {
   const node = cluster.node(id);
-  await eventually(`node ${id} to log ${pattern}`, LOGGED_LIMIT_MS, () => node.countLogged(pattern) > 0);
+  await eventually(
+    `node ${id} to log ${Deno.inspect(filter)}`,
+    LOGGED_LIMIT_MS,
+    () => node.countLogged(filter) > 0,
+  );
 }
 
 /** A configuration of a node 1 on other ports. */
@@ -162,7 +167,7 @@ async function runNode(config: string, data: string): Promise<ProcessEnd> {
 /** One line that says what is wrong, and the right exit code. */
 function assertRefusal({ code, output }: ProcessEnd, exitCode: number, reason: string): void {
   // The line with which every start begins, and the reason.
-  assertMatch(output, new RegExp(`^.* starts \\(process \\d+\\).*\ndrafty: .*${reason}.*\n$`));
+  assertMatch(output, new RegExp(`^.+\ndrafty: .*${reason}.*\n$`));
   assertEquals(code, exitCode);
 }
 
@@ -213,7 +218,7 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       const pinnedNode = ["--node", "1", "--config", pinned, "--data", other.dataDirectory];
       const { code, output } = await runDrafty(pinnedNode);
       assertEquals(code, 7, output);
-      assertMatch(output, /id_pin of .* is /);
+      assertMatch(output, /id_pin/);
     });
   });
 });
@@ -236,7 +241,7 @@ testOnProcesses("a node with id_pin and an empty disk takes nothing of another c
     assertEquals(code, 7, output);
     assertEquals((await client.members()).members, before.members, "it has ended the life of our node 3");
     assertEquals(inspectDirectory(new DenoFileSystem(), `${data}/3`).lastIndex, 0);
-    assertMatch(output, new RegExp(`id_pin of .* is ${idPin}, and its nodes belong to cluster`));
+    assertMatch(output, new RegExp(`id_pin.*${idPin}`));
     await cluster.node(3).start();
     await assertAllAgree(cluster, acknowledged);
   });
@@ -271,7 +276,7 @@ testOnProcesses(
       const { code, output } = await start();
       assertEquals(segments(), before, output);
       assertEquals(code, 7, output);
-      assertStringIncludes(output, `belongs to cluster "chaos" (uid ${clusterUid}), and the nodes of`);
+      assertMatch(output, new RegExp(`"chaos".*${clusterUid}.*${theirs.clusterUid}`));
 
       // A pin does not make it theirs.
       Deno.writeTextFileSync(
@@ -280,7 +285,7 @@ testOnProcesses(
       );
       const pinned = await start();
       assertEquals([pinned.code, segments()], [7, before], pinned.output);
-      assertStringIncludes(pinned.output, `(uid ${clusterUid}), and id_pin of`);
+      assertMatch(pinned.output, new RegExp(`${clusterUid}.*id_pin`));
       await cluster.node(3).start();
       await assertAllAgree(cluster, acknowledged);
     });

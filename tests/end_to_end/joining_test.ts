@@ -8,6 +8,7 @@ import { TestCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { assertAllAgree } from "./agreement.ts";
+import type { LogFilter } from "../node/recorded_log.ts";
 
 const LIMIT_MS = 30_000;
 
@@ -31,12 +32,12 @@ testOnProcesses(
   async () => {
     await withNodesToStart(async (cluster) => {
       const fourth = cluster.nodeAt(cluster.freshAddress(4), ["--join", seedOf(cluster)]);
-      const hasSaid = (pattern: RegExp) =>
-        eventually(`node 4 to say ${pattern}`, LIMIT_MS, () => fourth.countLogged(pattern) === 1);
+      const hasSaid = (filter: LogFilter) =>
+        eventually(`node 4 to log ${filter.event}`, LIMIT_MS, () => fourth.countLogged(filter) === 1);
       const started = fourth.start();
-      await hasSaid(/ node 4 waits to join: cannot reach the cluster .*refused/);
+      await hasSaid({ event: "join_retry", text: /refused/ });
       await Promise.all([1, 2, 3].map((id) => cluster.node(id).start()));
-      await hasSaid(/ node 4 is not a member yet \(the members are 1, 2, 3\)/);
+      await hasSaid({ event: "awaiting_registration", text: /1, 2, 3/ });
       using operator = cluster.client();
       await operator.register(4, fourth.address);
       await started;
@@ -53,7 +54,7 @@ testOnProcesses("a node that is to join waits for the name of its seed", async (
     await eventually(
       "node 4 to say that it waits",
       LIMIT_MS,
-      () => fourth.countLogged(/ waits to join: /) === 1,
+      () => fourth.countLogged({ event: "join_retry" }) === 1,
     );
     assertEquals(fourth.isRunning, true);
     assertEquals(await fourth.terminate(), 0);

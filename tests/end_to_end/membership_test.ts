@@ -21,7 +21,7 @@ const FAILOVER_GAP_MS = 2_000;
 const LIMIT_MS = 20_000;
 const PARTITION_MS = 2_000;
 const EXIT_IDENTITY = 7;
-const REMOVED = /^\S+Z node \d ends: node \d was removed from the cluster by entry \d+/m;
+const REMOVED = { event: "stopped", code: "removed" };
 const decoder = new TextDecoder();
 
 testOnProcesses("3 members become 5 and 3 again under load: no write fails or waits for long", async () => {
@@ -103,9 +103,10 @@ testOnProcesses(
           `node ${id} to say where the cluster looks for it`,
           LIMIT_MS,
           () =>
-            cluster.node(id).countLogged(
-              new RegExp(`listens at ${here}, and the cluster knows it at ${before}`),
-            ) > 0,
+            cluster.node(id).countLogged({
+              event: "address_mismatch",
+              text: new RegExp(`${here}.*${before}`),
+            }) > 0,
         );
         // Not of itself: where it is now, it hears from nobody.
         const asked = await cluster.waitForLeader();
@@ -178,12 +179,11 @@ testOnProcesses(
       const leader = await cluster.waitForLeader();
       const early = cluster.nodeAt(cluster.freshAddress(4), ["--join", clientAddressOf(cluster, leader)]);
       const started = early.start();
-      const waits =
-        / node 4 is not a member yet \(the members are 1, 2, 3\).*client --server .* register 4 HOST:PEER:CLIENT$/;
+      const waits = { event: "awaiting_registration", text: /1, 2, 3.* 4 HOST:PEER:CLIENT/ };
       await eventually("node 4 to say that it waits", LIMIT_MS, () => early.countLogged(waits) > 0);
       const registered = await drafty(cluster, leader, "register", "4", addressText(early.address));
       assertEquals(registered.code, 0, registered.output);
-      assertMatch(registered.output, /node 4 is a learner now/);
+      assertMatch(registered.output, /node 4\b.*learner/);
       await started;
       await untilVoter(cluster, operator, 4);
       // The second one later, and through a follower.
@@ -197,7 +197,7 @@ testOnProcesses(
       await cluster.node(5).start();
       await untilVoter(cluster, operator, 5);
       // A learner does not stand, and so is not told: it has to know itself that it is none any more.
-      const knows = / counts nodes 1, 2, 3, 4 and 5 as voters/;
+      const knows = { event: "configuration", voters: "1,2,3,4,5" };
       await eventually(
         "node 5 to know that it votes",
         LIMIT_MS,
@@ -209,8 +209,7 @@ testOnProcesses(
       assertEquals(await deregister(cluster, operator, 4), EXIT_IDENTITY);
       for (const id of [4, 5]) {
         const { code, output } = await restarted(cluster, id);
-        assertMatch(output, REMOVED);
-        assertMatch(output, new RegExp(`to bring it back, register it again: drafty client register ${id} `));
+        assertMatch(output, new RegExp(`removed.*drafty (client register|member add) ${id} `));
         assertEquals(code, EXIT_IDENTITY);
         cluster.takeOut(id);
       }

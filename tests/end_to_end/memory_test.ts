@@ -109,7 +109,7 @@ testOnProcesses("readers that stop at twenty moments do not keep twenty copies o
     await eventually(
       "the reason",
       LIMIT_MS,
-      () => node.countLogged(/slow readers kept \d+ B of old data/) > 0,
+      () => node.countLogged({ trouble: "client slow" }) > 0,
     );
   });
 });

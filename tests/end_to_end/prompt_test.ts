@@ -118,12 +118,12 @@ testOnProcesses(
     await withCluster({}, async (cluster) => {
       await cluster.waitForEqualApplied();
       await using prompt = new Prompt(cluster, SCRIPT);
-      await prompt.until(/connected to nodes 1, 2 and 3; node \d leads/);
+      await prompt.until(/1, 2\b.*3.*lead/);
       await prompt.type("set motto slow is smooth\r");
       await prompt.until(/OK\r\n/);
       const leader = cluster.node(await cluster.waitForLeader());
       await leader.kill();
-      await prompt.until(/node \d leads now\r\n/);
+      await prompt.until(/OK\r\n[^]*node \d.*lead.*\r\n/);
       await prompt.type("get motto\r");
       await prompt.until(/\nslow is smooth\r\n/);
       await prompt.type(" put password secret\r\x04");

@@ -8,6 +8,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually, sleep } from "../chaos/waiting.ts";
 import { assertAllAgree, putNoted } from "./agreement.ts";
+import type { LogFilter } from "../node/recorded_log.ts";
 
 /** One row of the table. */
 interface Way {
@@ -15,11 +16,11 @@ interface Way {
   /** Puts what was saved into the place of the present state. */
   readonly putBack: (saved: string, directory: string) => void;
   /** How the node says that it was noticed. */
-  readonly noticed: RegExp;
+  readonly noticed: LogFilter;
 }
 
-const ANOTHER_LOCK_FILE = /copied or put back: its lock file is not the one/;
-const CHANGED_LATER = /copied or put back: .* was changed .* after the node wrote to it last/;
+const ANOTHER_LOCK_FILE = { event: "files_restored", text: /lock file/ };
+const CHANGED_LATER = { event: "files_restored", text: /\/log-/ };
 
 const WAYS: readonly Way[] = [
   {
@@ -123,7 +124,7 @@ testOnProcesses("a volume that was not mounted for one start comes back, and the
     Deno.renameSync(`${directory}-mounted-elsewhere`, directory);
     await node.start();
     await cluster.waitForEqualApplied();
-    assertGreater(node.countLogged(/knows that it has forgotten something/), 0, node.lastLines());
+    assertGreater(node.countLogged({ event: "superseded" }), 0, node.lastLines());
     await assertAllAgree(cluster, acknowledged);
   });
 });
@@ -162,7 +163,7 @@ for (const how of ["by chance", "in turns"]) {
         try {
           await eventually("one of the two to end", 60_000, () => !second.isRunning || !first.isRunning);
           const ended = second.isRunning ? first : second;
-          assertGreater(ended.countLogged(/runs elsewhere too/), 0, ended.lastLines());
+          assertGreater(ended.countLogged({ event: "runs_elsewhere" }), 0, ended.lastLines());
           assertEquals(cluster.surprises.splice(0), [`node ${id} ended by itself with exit code 7`]);
         } finally {
           clearInterval(turns);

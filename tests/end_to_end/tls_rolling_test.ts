@@ -13,7 +13,7 @@ const LIMIT_MS = 60_000;
 
 class Rolling implements AsyncDisposable {
   readonly #folder: string;
-  readonly #lines: string[] = [];
+  #reloadCount = 0;
   readonly #cluster: LocalCluster;
   /** The configuration without TLS. */
   readonly #plain: string;
@@ -26,8 +26,11 @@ class Rolling implements AsyncDisposable {
 
   constructor(folder: string, files: TlsFiles) {
     this.#folder = folder;
-    const onLine = (line: string) => this.#lines.push(line);
-    this.#cluster = new LocalCluster(folder, NODE_COUNT, selfCommandOf, { onLine });
+    this.#cluster = new LocalCluster(folder, NODE_COUNT, selfCommandOf, {
+      onLine: (_, { event }) => {
+        if (event === "certificate_reloaded") this.#reloadCount++;
+      },
+    });
     this.#plain = Deno.readTextFileSync(`${folder}/cluster.toml`);
     for (const { address } of this.#cluster.nodes) this.#cluster.start(address.id);
     // Read at each connection, as an operator would replace the file.
@@ -73,10 +76,9 @@ class Rolling implements AsyncDisposable {
 
   /** Changes the files under running nodes. */
   async change(what: string, change: () => Promise<void> | void): Promise<void> {
-    const count = () => this.#lines.filter((line) => line.includes("uses its new certificate")).length;
-    const before = count();
+    const before = this.#reloadCount;
     await change();
-    await eventually(`all nodes to notice ${what}`, LIMIT_MS, () => count() >= before + NODE_COUNT);
+    await eventually(`all nodes to notice ${what}`, LIMIT_MS, () => this.#reloadCount >= before + NODE_COUNT);
     await this.#moreWrites();
   }
 

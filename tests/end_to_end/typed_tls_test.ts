@@ -2,12 +2,17 @@
  * Each way in which a command finds a node, with the permissions of the artefact. The node serves nobody without TLS, so
  * an answer shows that no token went in the clear.
  */
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
+import { redact } from "../node/redact.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/typed_tls.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnProcesses("commands use TLS however they have found their node", async () => {
   await using folder = new DraftyFolder();
@@ -28,7 +33,7 @@ testOnProcesses("commands use TLS however they have found their node", async () 
 
   const byAddress = `${client} get colour --server 127.0.0.1:${ports[1]}`;
   const withoutToken = `drafty client --timeout 60s get colour --server 127.0.0.1:${ports[1]}`;
-  assertStringIncludes((await folder.run(withoutToken)).text, "does not use TLS");
+  golden("plaintext-client", redact((await folder.run(withoutToken)).text));
   for (
     const line of [
       byAddress,
@@ -39,5 +44,6 @@ testOnProcesses("commands use TLS however they have found their node", async () 
     assertEquals(await folder.run(line), { code: 0, text: "green\n" }, line);
   }
   const half = await folder.run(`DRAFTY_TLS_CERT=tls/node-1.pem DRAFTY_TLS_KEY=tls/node-1.key ${byAddress}`);
-  assertMatch(`${half.code} ${half.text}`, /^3 drafty: DRAFTY_TLS_CA is not set/);
+  assertEquals(half.code, 3);
+  golden("missing-ca", half.text);
 });

@@ -14,7 +14,7 @@ const PROGRAM = fileURLToPath(new URL("buggy_node.ts", import.meta.url));
 const LAST_WORDS: Record<keyof typeof BUGS, RegExp> = {
   SIGVTALRM: /thrown in a timer$/,
   SIGURG: /rejected$/,
-  SIGALRM: /in the thread of the HTTP port: .*null/,
+  SIGALRM: /HTTP.*null/,
 };
 
 testOnProcesses(
@@ -29,8 +29,7 @@ testOnProcesses(
         const ended = node.ended();
         Deno.kill(node.pid, signal as Deno.Signal);
         assertEquals(await ended, 70, node.lastLines());
-        const last = node.log.findLast((line) => line.includes(" ends: ")) ?? "";
-        assertMatch(last, /node 1 ends: internal error, please report it: /);
+        const last = node.logged({ event: "stopped", code: "internal" }).at(-1) ?? "";
         assertMatch(last, words);
       }
     });

@@ -17,7 +17,7 @@ import { becomeLaterVersion, LATER_VERSION } from "./later_version.ts";
 import { getStale } from "../client/raw_reads.ts";
 
 const LATER_MODULE = fileURLToPath(new URL("later_version.ts", import.meta.url));
-const RAISED = new RegExp(`the log needs version ${LATER_VERSION}`);
+const RAISED = { event: "configuration", min_version: LATER_VERSION };
 const LIMIT_MS = 30_000;
 
 /** Lets `leader` lead, and sends the later version's command until that node refuses it for `reason`. */
@@ -68,7 +68,7 @@ testOnProcesses(
       node.program = PROGRAM_PATH;
       const end = await node.start().then(() => node.ended(), (error: Error) => error.message);
       assertStringIncludes(`${end}`, "10");
-      assertStringIncludes(node.log.join("\n"), `this log needs drafty ${LATER_VERSION} or later`);
+      assertStringIncludes(node.log.at(-1) ?? "", LATER_VERSION);
       cluster.surprises.length = 0; // that was no surprise
       node.program = LATER_MODULE;
       await node.start();
@@ -103,7 +103,7 @@ testOnProcesses(
     await third.start().catch(() => {}); // it may end before it listens
     await eventually("node 3 to end", LIMIT_MS, () => cluster.surprises.length > 0);
     assertEquals(cluster.surprises.splice(0), ["node 3 ended by itself with exit code 10"]);
-    const needed = new RegExp(`this log needs drafty ${LATER_VERSION} or later`);
+    const needed = { event: "stopped", exit_code: 10, text: new RegExp(LATER_VERSION) };
     await eventually("node 3 to name the version", LIMIT_MS, () => third.countLogged(needed) > 0);
     const memberOf = async () => (await client.members()).members.find(({ id }) => id === 3);
     const refused = await memberOf();

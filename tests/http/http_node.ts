@@ -7,6 +7,7 @@ import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts"
 import { type ServingOptions, startNode } from "../../src/server/mod.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { RecordedLog } from "../node/recorded_log.ts";
 
 const HOST = "127.0.0.1";
 
@@ -19,7 +20,7 @@ export interface Answer {
 export class HttpCluster implements AsyncDisposable {
   readonly config: ClusterConfig;
   /** The log of all nodes. */
-  readonly lines: string[] = [];
+  readonly log = new RecordedLog();
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-http-" });
   readonly #running = new Map<number, RunningNode>();
 
@@ -44,7 +45,7 @@ export class HttpCluster implements AsyncDisposable {
       node,
       dataDirectory: `${this.#directory}/${node}`,
       isNewCluster: true,
-      log: (line) => this.lines.push(line),
+      log: this.log.write,
       ...options,
     });
     this.#running.set(node, running);
@@ -85,8 +86,8 @@ export class HttpNode implements AsyncDisposable {
     return new HttpNode(cluster);
   }
 
-  get lines(): readonly string[] {
-    return this.#cluster.lines;
+  get log(): RecordedLog {
+    return this.#cluster.log;
   }
 
   get clientPort(): number {

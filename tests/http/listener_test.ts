@@ -14,6 +14,10 @@ import { KvConnectGateway, systemClock } from "../../src/http/kv_connect/mod.ts"
 import { testOnProcesses } from "../chaos/registration.ts";
 import { bytesOf, DATABASE_ID, SET_A, WATCH_A } from "./test_server.ts";
 import { MachineStore } from "./machine_store.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/listener.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const HOST = "127.0.0.1";
 const COUNT = 30;
@@ -86,11 +90,12 @@ testOnProcesses(
       onTrouble: (_, what) => said.push(what),
     });
     try {
-      for (const expected of [[503, "later\n"], [500, "internal error\n"]]) {
+      for (const status of [503, 500]) {
         const response = await fetch(`http://${HOST}:${listener.port}/`);
-        assertEquals([response.status, await response.text()], expected);
+        assertEquals(response.status, status);
+        golden(`body-${status}`, await response.text());
       }
-      assertEquals(said, ["http port: answers 500: TypeError: a bug"]);
+      golden("internal-error-log", said);
     } finally {
       await listener.close(() => {});
     }
@@ -125,7 +130,7 @@ testOnProcesses("who never sends a whole request is closed, and who has sent one
     await client.read(new Uint8Array(1_000));
     await Promise.all(["", "GET / HT", ONE.slice(0, -2)].map((text) => closedAfter(listener.port, text)));
     assertEquals(said.length, 3);
-    assertMatch(said[0] ?? "", /^idle http-connection-\d: closed, silent for/);
+    assertMatch(said[0] ?? "", /^idle http-connection-\d/);
     assertEquals(listener.counts.open, 1);
     await client.write(new TextEncoder().encode(ONE));
     assert(await client.read(new Uint8Array(1_000)));

@@ -1,5 +1,12 @@
 /** A running node that rejects a connection or a token is diagnosed as such. */
-import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertMatch,
+  assertNotMatch,
+  assertRejects,
+  assertStringIncludes,
+} from "@std/assert";
 import { statusTable } from "../../src/cli/commands/cluster/status_command.ts";
 import { connect, RpcClient, UnreachableError } from "../../src/client/mod.ts";
 import { ClusterPoller, clusterReports } from "../../src/diagnostics/explain/cluster_reports.ts";
@@ -8,6 +15,7 @@ import { clusterStatuses, statusesOf } from "../../src/diagnostics/explain/node_
 import { pictureOf } from "../../src/diagnostics/overview/overview_builder.ts";
 import { PatientTime, SocketTime } from "../client/fake_time.ts";
 import { testOnLoopback } from "../node/loopback.ts";
+import { REJECTION_LABELS } from "../../src/diagnostics/explain/unreachable_reason.ts";
 import { HttpCluster } from "./http_node.ts";
 import { writeTokens } from "./token_files.ts";
 
@@ -61,12 +69,19 @@ testOnLoopback("a leader or follower that rejects the token is not shown as down
     const options = { token: `only-${accepting}`, timeoutMs: TIMEOUT_MS, platform: new SocketTime() };
     const expected = targets.map(({ node }) => node === accepting ? null : "unauthenticated");
     const reports = await clusterReports(targets, options);
-    assertNotMatch(explainCluster(reports).join(" "), /not answer at|is gone|have to reach/);
+    const reportedDown = /not answer at|is gone|have to reach/;
+    assertNotMatch(explainCluster(reports).join(" "), reportedDown);
+    // Fails if rewording makes the assertion above vacuous.
+    const unreachable = reports.unreachable.map((node) => ({ ...node, silence: "refused" as const }));
+    assertMatch(explainCluster({ ...reports, unreachable }).join(" "), reportedDown);
 
     const statuses = statusesOf(reports);
     assertEquals(statuses.map(({ rejection }) => rejection), expected);
     assert(statuses.every(({ reachable }) => reachable));
-    assertStringIncludes(statusTable(statuses, { columns: 200, isColourful: false }), "token rejected");
+    assertStringIncludes(
+      statusTable(statuses, { columns: 200, isColourful: false }),
+      REJECTION_LABELS.unauthenticated,
+    );
 
     using poller = new ClusterPoller(targets, { ...options, live: true });
     const polled = await poller.poll();

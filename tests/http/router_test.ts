@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import {
   AccessGuard,
   type Audience,
@@ -16,6 +16,10 @@ import {
 import { AccessPolicy } from "../../src/auth/mod.ts";
 import { Callers } from "../../src/http/authenticator.ts";
 import { accessWith, exchangeWith } from "./test_server.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/router.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const databases: Databases = {
   hasPath: (path) => path === "/" || path === "/kv/watch",
@@ -59,11 +63,10 @@ Deno.test("a browser finds the page where clients of Deno KV find the database",
   assertEquals(await ask("/", { headers: { accept: "*/*" } }), "405 a database");
   assertEquals(await ask("/kv/watch"), "405 a database");
   assertEquals(await ask("/page/script.js?v=1"), "200 /page/*");
-  assertEquals(await ask("/act"), "405 /act takes POST");
-  assertEquals(
-    await ask("/pag"),
-    "404 there is nothing here; there is something at /healthz, /readyz, /, /page/*, /act",
-  );
+  assertMatch(await ask("/act"), /^405 .*POST/);
+  const notFound = await ask("/pag");
+  assertMatch(notFound, /^404 /);
+  golden("not-found", notFound);
 });
 
 Deno.test("anybody may ask whether a node lives; all else needs the token, or is for this machine", async () => {

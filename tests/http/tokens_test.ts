@@ -24,6 +24,7 @@ import { eventually, PATIENCE_MS } from "../chaos/waiting.ts";
 import { resultIn } from "../kv/store_commands.ts";
 import { bytesOf, SET_A, WATCH_A } from "./test_server.ts";
 import { type Token, writeTokens } from "./token_files.ts";
+import { RecordedLog } from "../node/recorded_log.ts";
 
 const HOST = "127.0.0.1";
 const LIMIT_MS = 60_000;
@@ -34,7 +35,7 @@ const READER: Token = { name: "report", role: "read", token: "drafty_token-of-th
 const PART: Token = { name: "part", role: "write", token: "drafty_token-of-a-part", prefix: "part/" };
 
 class TokenCluster implements AsyncDisposable {
-  readonly lines: string[] = [];
+  readonly log = new RecordedLog();
   readonly #folder = Deno.makeTempDirSync({ prefix: "drafty-tokens-" });
   readonly #ports = freePorts(HOST, 9);
   readonly #nodes: RunningNode[] = [];
@@ -54,7 +55,7 @@ class TokenCluster implements AsyncDisposable {
       nodes.join("")
     }`;
     const config = parseClusterConfig(text, "the test");
-    const log = (line: string) => void this.lines.push(line);
+    const log = this.log.write;
     for (const node of [1, 2, 3]) {
       const dataDirectory = `${this.#folder}/${node}`;
       this.#nodes.push(await startNode({ config, node, dataDirectory, isNewCluster: true, log }));
@@ -172,16 +173,18 @@ testOnProcesses("a token that is taken back ends what was begun with it", async 
   await writer.put("a", "c");
 
   // What others could read, or nobody can understand, takes nothing away.
-  const count = cluster.lines.length;
+  const count = cluster.log.count({ event: "tokens_reload_failed" });
   await cluster.allow({ ...WRITER, name: "" });
   await eventually(
     "the node to keep its tokens",
     PATIENCE_MS,
-    () => cluster.lines.slice(count).some((line) => line.includes("the tokens of before")),
+    () => cluster.log.count({ event: "tokens_reload_failed" }) > count,
   );
   await writer.put("a", "d");
-  for (const { token } of [WRITER, READER]) assertEquals(cluster.lines.join("\n").includes(token), false);
-  assertStringIncludes(cluster.lines.join("\n"), "the rights of report have changed");
+  for (const { token } of [WRITER, READER]) {
+    assertEquals(cluster.log.lines().join("\n").includes(token), false);
+  }
+  assertStringIncludes(cluster.log.lines({ trouble: "client access" }).join("\n"), "report");
 });
 
 testOnProcesses(

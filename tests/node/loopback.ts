@@ -6,6 +6,7 @@
  */
 import { concat } from "@std/bytes";
 import { DenoPlatform } from "../../src/platform/deno/deno_platform.ts";
+import type { RecordedLog } from "./recorded_log.ts";
 
 export const HOST = "127.0.0.1";
 
@@ -93,9 +94,9 @@ export async function until(isSo: () => boolean, what: string, limitMs = 30_000)
   }
 }
 
-/** Waits until the lines of a node's log say that it leads. Even a cluster of one listens for others first. */
-export function untilLeads(lines: readonly string[]): Promise<void> {
-  return until(() => lines.some((line) => line.includes("to leader in term")), "a leader");
+/** Waits until a node logs that it is the leader. Even a single-node cluster listens for others first. */
+export function untilLeads(log: RecordedLog): Promise<void> {
+  return until(() => log.count({ event: "role", to: "leader" }) > 0, "a leader");
 }
 
 export async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {

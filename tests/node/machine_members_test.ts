@@ -1,5 +1,5 @@
 /** New members of a cluster with a state machine of its own: one with the same machine joins, one with another does not. */
-import { assertEquals, assertMatch, assertRejects, assertStringIncludes, fail } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import { encodeMembership } from "../../packraft/mod.ts";
 import {
@@ -22,6 +22,12 @@ import { run } from "../cli/capture.ts";
 import { run as runPatiently } from "../cli/patient_capture.ts";
 import { HttpCluster } from "../http/http_node.ts";
 import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
+import { redact } from "./redact.ts";
+import { RecordedLog } from "./recorded_log.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/machine_members.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const decoder = new TextDecoder();
 
@@ -75,19 +81,13 @@ testOnLoopback(
 
     const { error, reason } = await (await fixture.start("wrong", { members })).ended;
     assertEquals([error?.code, await fixture.roleOfNew()], ["foreignCluster", "learner"]);
-    assertMatch(
-      reason,
-      /^node 2 runs the state machine "key-value", and most voters "counter"; .* holds no entry, so move it/,
-    );
+    golden("wrong-state-machine", redact(reason, { directory: /\/.*drafty-[\w-]+/g }));
 
     const faulty = Object.assign(new Counter(), { apply: () => new Uint8Array() });
     const end = await (await fixture.start("right", { members, machine: faulty })).ended;
     assertEquals([end.error?.code, await fixture.roleOfNew()], ["diverged", "learner"]);
     const warnings = async () => (await client.status()).warnings ?? [];
-    assertMatch(
-      `${await warnings()}`,
-      /^it has told node 2 to stop: that state differs .* since entry \d+$/,
-    );
+    golden("diverged", redact(`${await warnings()}`, { index: /(?<=(entry|index) )\d+/g }));
 
     const machine = new Counter();
     await fixture.start("right", { members, machine });
@@ -105,14 +105,14 @@ testOnLoopback(
     const { client: join } = fixture;
     const first = await fixture.startFirst();
     await join.submit("5");
-    const lines: string[] = [];
+    const log = new RecordedLog();
     const starting = fixture.start("new", {
       join,
       machine: new Counter(),
-      log: (line) => void lines.push(line),
+      log: log.write,
     });
-    const waits = "node 2 is not a member yet (the members are 1); it waits until it is registered";
-    await until(() => lines.includes(waits), "node 2 to wait");
+    await until(() => log.count({ event: "awaiting_registration" }) > 0, "node 2 to wait");
+    golden("awaiting-registration", log.lines({ event: "awaiting_registration" })[0]!);
     await join.register(2, fixture.newAddress);
     const second = await starting;
     await fixture.untilNewVotes();
@@ -134,10 +134,9 @@ testOnLoopback(
       "shop.toml",
     );
     const join = fixture.client;
-    await assertRejects(
-      () => fixture.start("new", { config, join }),
-      ClusterMismatchError,
-      'this one to "shop" (shop.toml)',
+    golden(
+      "wrong-cluster-name",
+      (await assertRejects(() => fixture.start("new", { config, join }), ClusterMismatchError)).message,
     );
   },
 );
@@ -154,10 +153,15 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
     "shop.toml",
   );
-  await assertRejects(
-    () => fixture.start("new", { config, join }),
-    ClusterMismatchError,
-    `with the uid ${clusterUid}, and this one to id_pin ${idPin} (shop.toml)`,
+  golden(
+    "wrong-pin",
+    redact(
+      (await assertRejects(() => fixture.start("new", { config, join }), ClusterMismatchError)).message,
+      {
+        clusterUid,
+        idPin,
+      },
+    ),
   );
 });
 
@@ -179,13 +183,14 @@ for (const isRegistered of [true, false]) {
       const [ours, theirs] = await Promise.all([own.client.status(), other.client.status()]);
 
       // The advice to register it is wrong already. The test must not wait with it.
-      const log = (line: string) => void (line.includes("is not a member yet") && other.client.close());
+      const log: NodeOptions["log"] = (_, details) =>
+        void (details?.fields?.event === "awaiting_registration" && other.client.close());
       const error = await assertRejects(
         () => own.start("new", { join: other.client, machine: new Counter(), log }),
         IdentityError,
-        `(uid ${ours.clusterUid}), and the node to join to the cluster with uid ${theirs.clusterUid}`,
       );
       assertEquals(error.code, "foreignCluster");
+      assertMatch(error.message, new RegExp(`${ours.clusterUid}.*${theirs.clusterUid}`));
 
       await own.start("new", { join: own.client, machine: new Counter() });
       assertEquals(decoder.decode((await own.client.submit("2")).result), "7");
@@ -214,10 +219,7 @@ testOnLoopback("a node with a pin and without a cluster says that no new cluster
   const idPin = "ab".repeat(16);
   await using cluster = new HttpCluster(3, `id_pin = "${idPin}"`);
   await cluster.start(3);
-  assertStringIncludes(
-    cluster.lines.join("\n"),
-    `uid ${idPin} (id_pin of the test); a new cluster draws another uid, so it can begin only without id_pin`,
-  );
+  golden("pinned", cluster.log.lines({ event: "cluster_pinned" }));
 });
 
 testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
@@ -237,11 +239,7 @@ testOnLoopback("with a pin, a node waits for one that does not know its cluster 
       }),
     members: () => fail("it asks a stranger for the members"),
   };
-  await assertRejects(
-    () => fixture.start("new", { config, join }),
-    ClusterMismatchError,
-    "with the uid cdcd",
-  );
+  await assertRejects(() => fixture.start("new", { config, join }), ClusterMismatchError, "cdcd");
 });
 
 testOnLoopback(
@@ -311,16 +309,16 @@ testOnLoopback(
     await fixture.startFirst();
     const server = `${HOST}:${fixture.server.port}`;
     const address = Object.values(fixture.newAddress).join(":");
-    const advice = `start it with the state machine "counter", and let it join at ${server}`;
-    assertStringIncludes((await run("client", "--server", server, "register", "2", address)).err, advice);
-    assertStringIncludes((await runPatiently("explain", "--server", server)).out, advice);
+    const advice = new RegExp(`"counter".*${server}`);
+    assertMatch((await run("client", "--server", server, "register", "2", address)).err, advice);
+    assertMatch((await runPatiently("explain", "--server", server)).out, advice);
   },
 );
 
 Deno.test("a node of another machine is told to keep its directory if that holds any entry", () => {
   const options = { node: 2, dataDirectory: "data/2" } as NodeOptions;
   const { message } = withAnotherMachine(options, { own: "key-value", theirs: "counter", hasEntries: true });
-  assertMatch(message, /data\/2 is only for "key-value": keep it/);
+  golden("keep-directory", message);
 });
 
 testOnLoopback("a leader does not log its own name for a level while a member has another", async () => {
@@ -354,10 +352,6 @@ testOnLoopback(
     await using fixture = new Fixture();
     const refuse = () => Promise.reject(new RequestError("this node refuses the connection", "noTls"));
     const join = { status: refuse, members: refuse, explain: refuse };
-    await assertRejects(
-      () => fixture.start("new", { join }),
-      ConfigError,
-      "demands TLS, and was asked without it",
-    );
+    assertEquals((await assertRejects(() => fixture.start("new", { join }), ConfigError)).field, "tls");
   },
 );

@@ -8,6 +8,11 @@ import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { MachineError, type StateMachine } from "../../src/state_machine/mod.ts";
 import { run } from "../cli/patient_capture.ts";
 import { HOST, testOnLoopback, until } from "./loopback.ts";
+import { NUMBERS, redact } from "./redact.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/machine.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ANSWER = new Uint8Array(64 * 1024);
 
@@ -112,14 +117,14 @@ testOnLoopback("names that would not fit into files or the log are refused at th
   await using fixture = new Fixture();
   const named = (name: string) => Object.assign(new Endless(), { name });
   for (
-    const [machine, levels, problem] of [
-      [named(""), [], 'machine.name is ""; give a text of 1 to 64 B'],
-      [named("é".repeat(33)), [], "give a text of 1 to 64 B"],
-      [new Endless(), ["2.0", "v".repeat(65)], 'levels[1] is "vvv'],
-      [new Endless(), Array.from({ length: 257 }, String), "levels has 257 versions, and 256 are allowed"],
+    const [name, machine, levels] of [
+      ["empty-name", named(""), []],
+      ["long-name", named("é".repeat(33)), []],
+      ["long-level", new Endless(), ["2.0", "v".repeat(65)]],
+      ["too-many-levels", new Endless(), Array.from({ length: 257 }, String)],
     ] as const
   ) {
-    await assertRejects(() => fixture.start(machine, levels), ConfigError, problem);
+    golden(name, (await assertRejects(() => fixture.start(machine, levels), ConfigError)).message);
   }
   await fixture.start(named("é".repeat(32)), ["v".repeat(64)]);
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
@@ -149,10 +154,7 @@ for (const source of ["log", "snapshot"]) {
         (thrown) => thrown,
       );
       assertEquals(error.code, "otherLevels");
-      assertMatch(
-        error.message,
-        /^this log has the levels \["1.0"\], and this build of endless has \["2.0"\]/,
-      );
+      golden("level-mismatch", error.message);
       await fixture.start(levelled(), ["1.0", "2.0"]);
       assertEquals([...(await fixture.client.submit("1")).result], [2]);
     },
@@ -168,10 +170,7 @@ testOnLoopback(
     const lost = assertRejects(() => fixture.client.submit("", { timeoutMs: 2_000 }), OutcomeUnknownError);
     const { error, reason } = await node.ended;
     assertEquals(error?.code, "brokenMachine");
-    assertMatch(
-      reason,
-      /^the state machine "endless" failed at entry \d+: there is nothing to do\. Nothing is lost/,
-    );
+    golden("apply-throws", redact(reason, NUMBERS));
     await lost;
     await fixture.start(new Endless(true));
     assertEquals([...(await fixture.client.submit("1")).result], [3]);
@@ -240,22 +239,18 @@ function fail(): never {
 testOnLoopback("a machine that cannot restore its first state is named as broken", async () => {
   await using fixture = new Fixture();
   const machine = Object.assign(new Endless(), { restore: fail });
-  await assertRejects(
-    () => fixture.start(machine),
-    MachineError,
-    "failed to restore its first state, from no pages: oh",
-  );
+  golden("restore-throws", (await assertRejects(() => fixture.start(machine), MachineError)).message);
 });
 
 for (
   const [problem, next] of [
-    ["oh", fail],
-    ["it has 2000000 B", () => new Uint8Array(2_000_000)],
-    ["it is no Uint8Array", () => "text" as never],
-    ["a value of type object", () => {
+    ["throws", fail],
+    ["oversized", () => new Uint8Array(2_000_000)],
+    ["wrong-type", () => "text" as never],
+    ["throws-object", () => {
       throw Object.create(null);
     }],
-    ["not over", () => undefined],
+    ["getter-throws", () => undefined],
   ] as const
 ) {
   for (const goodCount of [0, 3]) {
@@ -273,12 +268,11 @@ for (
         });
         await fixture.start(Object.assign(new Endless(), { subscribe }));
         await fixture.client.submit("1");
-        await assertRejects(
-          async () => {
+        golden(
+          `subscription-${problem}`,
+          (await assertRejects(async () => {
             for await (const { events: news } of fixture.client.subscribe("")) gotCount += news.length;
-          },
-          RequestError,
-          `"endless" failed to give its news: ${problem}`,
+          }, RequestError)).message,
         );
         assertEquals(gotCount, goodCount);
         assertEquals([...(await fixture.client.submit("1")).result], [2]);
@@ -292,7 +286,7 @@ testOnLoopback("a machine whose digest throws is named as broken", async () => {
   const node = await fixture.start(Object.defineProperty(new Endless(), "digest", { get: fail, set() {} }));
   const { error, reason } = await node.ended;
   assertEquals(error?.code, "brokenMachine");
-  assertMatch(reason, /"endless" failed to give its digest after entry 1: oh\./);
+  golden("digest-throws", reason);
 });
 
 testOnLoopback("whatever a machine says of its size, the node tells its status and goes on", async () => {
@@ -318,16 +312,19 @@ testOnLoopback("an answer that is no bytes is refused in a sentence, and the nod
   let answers = (): unknown => [];
   await fixture.start(Object.assign(new Endless(), { query: () => answers() as Uint8Array[] }));
   const mistakes = [
-    [() => ["12345"], "is no Uint8Array, but a value of type string"],
-    [() => new Set([Uint32Array.of(1_000)]), "is no Uint8Array, but a value of type object"],
-    [() => [undefined], "is no Uint8Array, but nothing"],
-    [() => Uint8Array.of(1), "gave bytes alone for a question"],
-    [() => Promise.reject(new Error("oh")), "gave a promise for a question"],
-    [() => {}, "gave nothing for a question"],
+    [() => ["12345"], "strings"],
+    [() => new Set([Uint32Array.of(1_000)]), "wrong-array-type"],
+    [() => [undefined], "undefined-page"],
+    [() => Uint8Array.of(1), "bare-bytes"],
+    [() => Promise.reject(new Error("oh")), "promise"],
+    [() => {}, "undefined"],
   ] as const;
   for (const [given, problem] of mistakes) {
     answers = given;
-    await assertRejects(() => fixture.client.query(""), RequestError, problem);
+    golden(
+      `query-returns-${problem}`,
+      (await assertRejects(() => fixture.client.query(""), RequestError)).message,
+    );
   }
 });
 
@@ -336,11 +333,7 @@ testOnLoopback("a command at which levelOf throws is refused, and the node goes 
   await fixture.start(
     Object.assign(new Endless(), { levelOf: ({ length }: Uint8Array) => length > 1 ? fail() : 0 }),
   );
-  await assertRejects(
-    () => fixture.client.submit("12"),
-    RequestError,
-    'levelOf() of the state machine "endless" failed: oh',
-  );
+  golden("level-throws", (await assertRejects(() => fixture.client.submit("12"), RequestError)).message);
   assertEquals([...(await fixture.client.submit("1")).result], [1]);
 });
 
@@ -353,7 +346,7 @@ testOnLoopback("an id that no node can have is refused, also where the directory
   await assertRejects(
     () => startNode({ config, node: NaN, dataDirectory }),
     UnknownNodeError,
-    "there is no node NaN",
+    "NaN",
   );
   Deno.removeSync(dataDirectory); // which throws unless it is still empty
 });

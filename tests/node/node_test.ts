@@ -5,6 +5,12 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../src/server/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until, untilLeads } from "./loopback.ts";
+import { redact } from "./redact.ts";
+import { RecordedLog } from "./recorded_log.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/node.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
@@ -12,7 +18,7 @@ const encoder = new TextEncoder();
 
 /** A cluster of one or more, of which the test starts node 1. */
 class Fixture implements AsyncDisposable {
-  readonly lines: string[] = [];
+  readonly log = new RecordedLog();
   readonly directory: string;
   readonly config: ClusterConfig;
   readonly peerPort: number;
@@ -43,10 +49,10 @@ class Fixture implements AsyncDisposable {
       node: 1,
       dataDirectory: this.dataDirectory,
       isNewCluster: true,
-      log: (line) => this.lines.push(line),
+      log: this.log.write,
     });
     this.#started.push(running);
-    if (this.config.nodes.length === 1) await untilLeads(this.lines);
+    if (this.config.nodes.length === 1) await untilLeads(this.log);
     return running;
   }
 
@@ -137,10 +143,12 @@ testOnLoopback("a second start of a node is refused, and the first one goes on",
   await using fixture = new Fixture();
   await fixture.start();
   // To give the node another port is no advice here.
-  await assertRejects(
-    () => fixture.start(),
-    Error,
-    `runs already: data directory ${fixture.dataDirectory} is in use by process ${Deno.pid}`,
+  golden(
+    "already-running",
+    redact((await assertRejects(() => fixture.start(), Error)).message, {
+      directory: fixture.dataDirectory,
+      pid: Deno.pid,
+    }),
   );
   assertEquals((await fixture.ask({ type: "PingRequest" })).map(({ type }) => type), ["PingResponse"]);
 });
@@ -182,9 +190,9 @@ testOnLoopback("a node without a quorum answers at once that nobody leads, and s
   const codes = responses.map((response) => response.type === "ErrorResponse" && response.code);
   assertEquals(codes, ["noLeader", "noLeader"]);
   // It stands for election again and again, and its links fail each time: the log does not fill up with it.
-  await until(() => fixture.lines.some((line) => line.includes("cannot send to node 2")), "the loss is told");
+  const losses = () => fixture.log.count({ trouble: "link", peer: 2 });
+  await until(() => losses() > 0, "the loss is logged");
   await pause(400);
-  const losses = fixture.lines.filter((line) => line.includes("cannot send to node 2")).length;
-  assertEquals(losses, 1);
+  assertEquals(losses(), 1);
   await running.stop();
 });

@@ -3,6 +3,10 @@ import { pauseSync } from "../../src/cli/terminal/pause.ts";
 import { TroubleLog } from "../../src/node/throttled_log.ts";
 import { lineLog } from "../../src/platform/deno/line_log.ts";
 import { until } from "./loopback.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/throttled_log.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 const decoder = new TextDecoder();
 const STAMP_LENGTH = "2026-01-01T00:00:00.000Z ".length;
@@ -70,7 +74,7 @@ Deno.test("lineLog() waits for nobody: it keeps a bounded number of lines and co
   reader.goOn();
   await until(() => reader.text.includes("dropped"), "it says what was dropped");
   assertEquals(reader.lines.length, 1 + 4_096 + 1);
-  assertEquals(reader.lines.at(-1)?.slice(STAMP_LENGTH), "5904 log lines were dropped: nobody read them");
+  golden("dropped", reader.lines.at(-1)!.slice(STAMP_LENGTH));
   log("and on");
   await until(() => reader.text.endsWith("and on\n"), "it goes on afterwards");
 });
@@ -86,9 +90,11 @@ for (const count of [4_095, 4_096, 4_097, 9_000]) {
     reader.goOn();
     const kept = Math.min(count, 4_096);
     const expected = ["first", ...Array.from({ length: kept }, (_, i) => `line ${i}`)];
-    if (kept < count) expected.push(`${count - kept} log lines were dropped: nobody read them`);
-    await until(() => reader.lines.length >= expected.length, "all lines are written");
-    assertEquals(reader.lines.map((line) => line.slice(STAMP_LENGTH)), expected);
+    const lineCount = expected.length + (kept < count ? 1 : 0);
+    await until(() => reader.lines.length >= lineCount, "all lines are written");
+    const lines = reader.lines.map((line) => line.slice(STAMP_LENGTH));
+    if (kept < count) assertMatch(lines.pop()!, new RegExp(`\\b${count - kept}\\b`));
+    assertEquals(lines, expected);
   });
 }
 
@@ -140,12 +146,7 @@ Deno.test("TroubleLog.say() says the first of a kind and then counts, once per i
     trouble.say("flood", `flood ${nowMs}`);
     if (nowMs === 500) trouble.say("other", "other");
   }
-  assertEquals(lines, [
-    "flood 0",
-    "other",
-    "flood 1000 (and 999 more like it before)",
-    "flood 2000 (and 999 more like it before)",
-  ]);
+  golden("flood", lines);
 });
 
 Deno.test("TroubleLog.say() remembers a bounded number of kinds: they may name whoever claims to be a node", () => {
@@ -159,5 +160,5 @@ Deno.test("TroubleLog.say() remembers a bounded number of kinds: they may name w
   for (const kind of ["new", "newer"]) trouble.say(kind, kind);
   trouble.say("vote of 200", "still known");
   trouble.say("vote of 1", "forgotten");
-  assertEquals(lines, ["new", "newer", "still known (and 9 more like it before)", "forgotten"]);
+  golden("evicted-kind", lines);
 });

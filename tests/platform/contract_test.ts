@@ -359,7 +359,7 @@ contract("files grow at their end, are renamed whole, and a directory is one pro
   files.rename(path("log"), path("kept"));
   files.syncDirectory(`${directory}/1`);
   assertEquals([...files.read(path("kept"))], [1, 2, 3]);
-  assertThrows(() => files.read(path("log")), FileSystemError, "No such file");
+  assertEquals(assertThrows(() => files.read(path("log")), FileSystemError).code, "notFound");
   const lock = files.lock(`${directory}/1`);
   assertThrows(() => files.lock(`${directory}/1`), FileSystemError);
   lock.close();

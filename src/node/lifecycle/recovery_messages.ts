@@ -18,32 +18,35 @@ export function pinSentence({ idPin, source }: ClusterConfig): string {
     "a new cluster draws another uid, so it can begin only without id_pin";
 }
 
-export function recoverySentences({ recovered, report }: DataDirectory): string[] {
+/** Returns the messages to log, by event name. */
+export function recoverySentences({ recovered, report }: DataDirectory): Record<string, string> {
   const { hardState, base, entries, snapshot, recall } = recovered;
   const { cutBytes, tear, damage, copied, missingSegment } = report;
   const lastIndex = lastIndexAfter(base, entries);
   const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
   const log = entries.length === 0 ? "an empty log" : `a log of entries ${base.index + 1} to ${lastIndex}`;
-  const sentences = [`has ${log}${from}, is in term ${hardState.currentTerm}`];
+  const sentences: Record<string, string> = {
+    log_loaded: `has ${log}${from}, is in term ${hardState.currentTerm}`,
+  };
   if (cutBytes > 0) {
-    sentences.push(`has cut a torn tail of ${cutBytes} B after entry ${lastIndex}: ${tear}`);
+    sentences.torn_tail_truncated = `has cut a torn tail of ${cutBytes} B after entry ${lastIndex}: ${tear}`;
   }
   if (damage !== undefined) {
-    sentences.push(
-      `finds its disk damaged: ${describeDamage(damage)}; ` +
-        "it takes no part until it has found out from the others what it may have promised",
-    );
+    sentences.disk_damaged = `finds its disk damaged: ${describeDamage(damage)}; ` +
+      "it takes no part until it has found out from the others what it may have promised";
   } else if (missingSegment !== undefined) {
-    sentences.push(`lacks its last segment, ${missingSegment}: it asks the others what it may have promised`);
+    sentences.segment_missing =
+      `lacks its last segment, ${missingSegment}: it asks the others what it may have promised`;
   } else if (hardState.doubt?.kind === "putBack") {
-    sentences.push("was put back, as a leader has told it: it asks the others what it may have promised");
+    sentences.disk_rolled_back =
+      "was put back, as a leader has told it: it asks the others what it may have promised";
   } else if (recall === "lost") {
-    sentences.push("does not trust its disk, as it was told: it asks the others what it may have promised");
+    sentences.disk_untrusted =
+      "does not trust its disk, as it was told: it asks the others what it may have promised";
   }
   if (copied !== undefined && recall === "copied") {
-    sentences.push(
-      `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`,
-    );
+    sentences.files_restored =
+      `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`;
   }
   return sentences;
 }

@@ -27,6 +27,11 @@ export interface LogDetails {
 /** Takes one line, without its line break, and what it is about. A line without details is for information. */
 export type Log = (line: string, details?: LogDetails) => void;
 
+/** The details of a line that has no fields other than its event name. */
+export function namedEvent(event: string, level: LogLevel = "info"): LogDetails {
+  return { level, fields: { event } };
+}
+
 /** An event as data. */
 export function detailsOfEvent(event: ReplicaEvent): LogDetails {
   return {
@@ -37,8 +42,9 @@ export function detailsOfEvent(event: ReplicaEvent): LogDetails {
 
 function fieldsOf(event: ReplicaEvent): LogFields {
   if (event.kind === "configuration") {
-    const { configuration: { index, members }, reason } = event;
-    return { index, members: members.map(({ id }) => id), reason };
+    const { configuration: { index, members, levels }, reason } = event;
+    const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
+    return { index, members: members.map(({ id }) => id), voters, min_version: levels?.at(-1), reason };
   }
   if (event.kind === "role") {
     const { from, to, term, reason } = event;

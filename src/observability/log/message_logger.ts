@@ -110,7 +110,12 @@ export class Narrator {
   sent(to: number, message: PeerMessage, luid: string): boolean {
     const isHeartbeat = this.#count(this.sentCounts, to, message);
     if (this.#options.serverMsgs || this.isVerbose) {
-      this.#log(luid, `tells node ${to}: ${this.#textOf(message)}`, { peer: to, sent: message.type, luid });
+      this.#log(luid, `tells node ${to}: ${this.#textOf(message)}`, {
+        peer: to,
+        sent: message.type,
+        luid,
+        ...(message.type === "AppendEntriesResponse" && { success: message.success }),
+      });
     }
     if (this.listeners.size > 0) this.#show(isHeartbeat, `to node ${to}`, message);
     return isHeartbeat;

@@ -3,9 +3,14 @@
  *
  * @module
  */
-import type { LogDetails } from "../../node/mod.ts";
+import type { LogDetails, LogFields } from "../../observability/log/log.ts";
 
 export type LogFormat = "text" | "json";
+
+/** A line of the JSON log. */
+export interface LogRecord extends LogFields {
+  readonly text: string;
+}
 
 /** The node's name for a connection, a request or a message. What is said of one begins with it. */
 const LUID = /^(?:client|peer)-(?:connection|request|message)-\d+/;
@@ -26,6 +31,22 @@ export function logLine(format: LogFormat, line: string, { level, fields }: LogD
     ...fields,
     text,
   }));
+}
+
+/** Parses a line of the JSON log. Other output of the process, such as a crash report, has only `text`. */
+export function parseLogLine(line: string): LogRecord {
+  try {
+    const record = JSON.parse(line);
+    return typeof record.text === "string" ? record : { text: line };
+  } catch {
+    return { text: line };
+  }
+}
+
+/** Formats a parsed record like a line of the text log. */
+export function formatLogRecord({ time, node, turn, text, stack }: LogRecord): string {
+  const line = onOneLine([time, node && `node ${node}`, turn, text].filter(Boolean).join(" "));
+  return stack ? `${stack}\n${line}` : line;
 }
 
 /**

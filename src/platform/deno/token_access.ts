@@ -33,11 +33,17 @@ export async function followedAccess(
     () => {
       const grants = read();
       access.replace(grants);
-      tell(`has read ${path} again: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`);
+      tell(`has read ${path} again: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`, {
+        level: "info",
+        fields: { event: "tokens_reloaded", count: grants.length },
+      });
     },
     // To forget all tokens because of a slip would end the service for everybody.
     (why) =>
-      tell(`goes on with the tokens of before, for the new ones cannot be used: ${why}`, { level: "warn" }),
+      tell(`goes on with the tokens of before, for the new ones cannot be used: ${why}`, {
+        level: "warn",
+        fields: { event: "tokens_reload_failed" },
+      }),
   );
   return { access, stop };
 }

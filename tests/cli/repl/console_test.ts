@@ -13,6 +13,7 @@ import { permitted, run, runWith } from "../capture.ts";
 import { atomic, mutation } from "../../kv/store_commands.ts";
 import { untilLeads } from "../../node/loopback.ts";
 import { TypedTerminal } from "../fake_terminal.ts";
+import { RecordedLog } from "../../node/recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/console.golden" with { type: "text" };
 
@@ -41,8 +42,8 @@ function consoleTest(
       const folder = Deno.makeTempDirSync({ prefix: "drafty-console-" });
       const ports = freePorts("127.0.0.1", 2);
       const config = parseClusterConfig(clusterToml(1, ports), "the test");
-      const lines: string[] = [];
-      const log = (line: string) => lines.push(line);
+      const recorded = new RecordedLog();
+      const log = recorded.write;
       const node = await startNode({
         config,
         node: 1,
@@ -55,7 +56,7 @@ function consoleTest(
       const server = `127.0.0.1:${ports[1]}`;
       try {
         using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: ports[1] ?? 0 }] });
-        await untilLeads(lines); // the tests count requests too
+        await untilLeads(recorded); // the tests count requests too
         await client.put("colour", "green");
         const type = async (...words: string[]) => {
           const { exitCode, out, err } = await run("console", "--server", server, ...words);

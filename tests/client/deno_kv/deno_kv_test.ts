@@ -9,6 +9,10 @@ import { StoreCluster } from "../store_cluster.ts";
 import { withPlainVersions } from "./comparison.ts";
 import { MANUAL } from "./manual.ts";
 import { MISTAKES, prepare } from "./mistakes.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/deno_kv.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 const problem = isAllowed ? undefined : "needs --allow-net";
@@ -47,8 +51,8 @@ Deno.test({
   async fn() {
     await using cluster = new StoreCluster();
     const kv: Deno.Kv = await openKv(cluster.addresses);
-    await assertRejects(() => kv.enqueue("x"), TypeError, "drafty has no queues");
-    await assertRejects(() => kv.listenQueue(() => {}), TypeError, "drafty has no queues");
+    golden("enqueue", (await assertRejects(() => kv.enqueue("x"), TypeError)).message);
+    golden("listen-queue", (await assertRejects(() => kv.listenQueue(() => {}), TypeError)).message);
     const reader = kv.watch([["a"]]).getReader();
     assertEquals((await reader.read()).done, false);
     const next = reader.read();
@@ -121,7 +125,10 @@ kvTest(
     await kv.set(["a"], 1);
     using other = await openKv({ servers: cluster.nodes.map(({ address }) => address), database: "other" });
     assertEquals((await other.get(["a"])).value, null);
-    await assertRejects(() => openKv(cluster.addresses, { database: "" }), RequestError, "has 0 B");
+    golden(
+      "empty-database-name",
+      (await assertRejects(() => openKv(cluster.addresses, { database: "" }), RequestError)).message,
+    );
   },
 );
 
@@ -148,6 +155,6 @@ kvTest("expireIn counts only for a set, as in Deno KV", async (kv, cluster) => {
 });
 
 kvTest("a watch of one key without the list around it is refused", (kv) => {
-  assertThrows(() => kv.watch(["users", "ada"] as never), TypeError, "key must be an array");
+  golden("watch-bare-key", assertThrows(() => kv.watch(["users", "ada"] as never), TypeError).message);
   return Promise.resolve();
 });

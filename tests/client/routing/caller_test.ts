@@ -2,10 +2,14 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket, PacketReader } from "../../../packraft/mod.ts";
 import { Caller } from "../../../src/client/routing/caller.ts";
 import { eventPlatformOf } from "../../../src/client/transport/event_platform.ts";
-import { type ByteStream, NoSpaceError } from "../../../src/client/mod.ts";
+import { type ByteStream, NoLeaderError, NoSpaceError, TimeoutError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
 import { FakeTime } from "../fake_time.ts";
 import { slowTest } from "../../../tools/slow_test.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/caller.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const KEY = new Uint8Array([1]);
 const PUT = {
@@ -73,7 +77,7 @@ slowTest(
   async () => {
     const node = new FakeNode();
     const caller = node.caller(1_000);
-    const refused = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
+    const refused = assertRejects(() => call(caller, PUT), NoLeaderError, "1 s");
     for (let ms = 0; ms < 1_000; ms++) await node.pass(1);
     await refused;
     assert(node.askedMs.length > 20, `asked at ${node.askedMs}`);
@@ -87,12 +91,11 @@ slowTest("Caller that is cut short by the end of the time says what it knows fro
   const unanswered: string[] = [];
   node.respond = (type) => node.now() < 800 ? errorResponse("noLeader") : void unanswered.push(type);
   const caller = node.caller(1_000);
-  const sentence = "no leader after 1 s (a:1 knows no leader)";
   // The first looks for the leader, the other waits for what it finds.
-  const scout = assertRejects(() => call(caller, GET), Error, sentence);
-  const other = assertRejects(() => call(caller, PUT), Error, sentence);
+  const scout = assertRejects(() => call(caller, GET), NoLeaderError);
+  const other = assertRejects(() => call(caller, PUT), NoLeaderError);
   for (let ms = 0; ms < 1_100; ms++) await node.pass(1);
-  await Promise.all([scout, other]);
+  for (const { message } of await Promise.all([scout, other])) golden("no-leader", message);
   assertEquals(unanswered, ["GetRequest", "PingRequest"]); // one attempt; then a look whether the connection is dead
   caller.close();
 });
@@ -101,9 +104,10 @@ slowTest("Caller calls no disk full if the node names another obstacle", async (
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace", { reason: "displacedFiles" });
   const caller = node.caller(500);
-  const refused = assertRejects(() => call(caller, PUT), NoSpaceError, "the leader cannot write after 0.5 s");
+  const refused = assertRejects(() => call(caller, PUT), NoSpaceError);
   for (let ms = 0; ms < 600; ms++) await node.pass(1);
   assertEquals((await refused).reason, "displacedFiles");
+  golden("displaced-files", (await refused).message);
   caller.close();
 });
 
@@ -111,11 +115,11 @@ slowTest("Caller tells nobody of trouble that was over before the request began"
   const node = new FakeNode();
   node.respond = () => errorResponse("noSpace");
   const caller = node.caller(500);
-  const full = assertRejects(() => call(caller, PUT), Error, "the disk is full");
+  const full = assertRejects(() => call(caller, PUT), NoSpaceError);
   for (let ms = 0; ms < 600; ms++) await node.pass(1);
-  await full;
+  golden("disk-full", (await full).message);
   node.respond = () => undefined;
-  const silent = assertRejects(() => call(caller, GET), Error, "no answer after 0.5 s");
+  const silent = assertRejects(() => call(caller, GET), TimeoutError, "0.5 s");
   for (let ms = 0; ms < 600; ms++) await node.pass(1);
   await silent;
   caller.close();
@@ -126,11 +130,11 @@ slowTest(
   async () => {
     const node = new FakeNode();
     const caller = node.caller(1_000);
-    const scout = assertRejects(() => call(caller, GET), Error, "no leader after 1 s");
+    const scout = assertRejects(() => call(caller, GET), NoLeaderError, "1 s");
     for (let ms = 0; ms < 20; ms++) await node.pass(1);
     // It gets its time from 20 on, and 20 ms of it are left when the one that looks gives up.
     const asked = node.askedMs.length;
-    const waiter = assertRejects(() => call(caller, PUT), Error, "no leader after 1 s");
+    const waiter = assertRejects(() => call(caller, PUT), NoLeaderError, "1 s");
     for (let ms = 0; ms < 980; ms++) await node.pass(1);
     await scout;
     const before = node.askedMs.length;

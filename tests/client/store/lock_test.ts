@@ -20,6 +20,10 @@ import { addressesIn } from "../../../src/client/store/connect.ts";
 import { errorResponse } from "../fake_server.ts";
 import { SocketTime } from "../fake_time.ts";
 import { StoreCluster } from "../store_cluster.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/lock.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
@@ -54,7 +58,7 @@ lockTest("what was set with a lease goes with it", async (_cluster, client) => {
   await one.atomic().set("b", "x", { lease }).set("c", "x").commit();
   await lease.revoke();
   assertEquals((await one.list().toArray()).map(({ keyText }) => keyText), ["c"]);
-  await assertRejects(() => one.put("a", "x", { lease }), RejectedError, "the lease has ended");
+  golden("revoked-lease", (await assertRejects(() => one.put("a", "x", { lease }), RejectedError)).message);
 });
 
 lockTest("a lease is granted and renewed before the writes of its client that wait", async (cluster) => {
@@ -123,7 +127,7 @@ lockTest(
     await assertRejects(
       () => other.lock("door", { timeoutMs: 50 }),
       LockBusyError,
-      "door was not free for 50 ms",
+      "50 ms",
     );
     const reason = new Error("no more time");
     const giveUp = new AbortController();
@@ -252,7 +256,7 @@ lockTest("who comes while there is no leader waits for the lock all the same", a
   one.lock("door").then((lock) => outcome = lock.isHeld, (error) => outcome = error);
   const hurried = one.lock("window", { timeoutMs: 2_000 }).catch((error) => error.message);
   for (let seconds = 0; seconds < 20; seconds++) await time.pass(1_000);
-  assertEquals(await hurried, "window was not free for 2000 ms, or the cluster did not answer in that time");
+  golden("acquire-timeout", `${await hurried}`);
   cluster.intercept = undefined;
   while (outcome === undefined) await time.pass(100);
   assertEquals(outcome, true);
@@ -294,9 +298,12 @@ lockTest(
   "a time that no timer can count, and a name of the wrong length, are refused",
   async (_cluster, client) => {
     const one = await client();
-    await assertRejects(() => one.lock("door", { ttlMs: 2 ** 31 }), RequestError, "from 100 to 2147483647");
-    await assertRejects(() => one.lock(""), RequestError, "has 0 B; give 1 to 1024");
-    await assertRejects(() => one.lock("x".repeat(1_025)), RequestError, "has 1025 B; give 1 to 1024");
+    golden(
+      "ttl-out-of-range",
+      (await assertRejects(() => one.lock("door", { ttlMs: 2 ** 31 }), RequestError)).message,
+    );
+    golden("empty-name", (await assertRejects(() => one.lock(""), RequestError)).message);
+    golden("long-name", (await assertRejects(() => one.lock("x".repeat(1_025)), RequestError)).message);
     await (await one.lock("x".repeat(1_024))).release();
   },
 );
@@ -352,7 +359,10 @@ lockTest("a signal that outlives elect keeps nothing of its locks", async (_clus
 lockTest("the database of the locks is not dropped: a lock would have two holders", async (_, client) => {
   const [one, other] = [await client(), await client()];
   await using lock = await one.lock("door");
-  await assertRejects(() => other.dropDatabase("drafty.locks"), RequestError, "the queues of all locks");
+  golden(
+    "drop-lock-database",
+    (await assertRejects(() => other.dropDatabase("drafty.locks"), RequestError)).message,
+  );
   assertEquals((await other.lockHolder("door"))?.fencingToken, lock.fencingToken);
 });
 

@@ -16,6 +16,11 @@ import {
 import { errorResponse } from "../fake_server.ts";
 import { SocketTime } from "../fake_time.ts";
 import { StoreCluster } from "../store_cluster.ts";
+import { NUMBERS, redact } from "../../node/redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/store.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 
@@ -71,8 +76,8 @@ storeTest(
     const error = await assertRejects(
       () => client.atomic().set("n", "lost").sum("text", 1n).commit(),
       RejectedError,
-      "the value that is there is no 64-bit number (mutation 2); nothing was written",
     );
+    golden("sum-of-text", error.message);
     assertEquals([error.reason, error.mayHaveTakenEffect], ["notU64", false]);
     assertEquals((await client.get("n"))?.data, 100n);
   },
@@ -142,12 +147,15 @@ storeTest(
     assertEquals((await client.list({ start: entry.key }).toArray()).map(({ text }) => text), ["y"]);
     await client.delete(entry.key);
     assertEquals(await client.count(), 0);
-    assertThrows(() => client.atomic().setVersionstamped(entry.key, "x"), RequestError, "give 1 to 2048");
+    golden(
+      "long-versionstamped-key",
+      assertThrows(() => client.atomic().setVersionstamped(entry.key, "x"), RequestError).message,
+    );
   },
 );
 
 storeTest("a key in the place of what to watch is refused with what would be right", (client) => {
-  assertThrows(() => client.watch("a" as never), RequestError, "give { keys }");
+  golden("watch-bare-key", assertThrows(() => client.watch("a" as never), RequestError).message);
   return Promise.resolve();
 });
 
@@ -199,13 +207,19 @@ storeTest(
       await assertRejects(() => client.deleteRange(range as Selector), RequestError, "range", `${range}`);
     }
     const forgotten = { prefix: undefined };
-    await assertRejects(() => client.deleteRange(forgotten), RequestError, "prefix is undefined");
-    assertThrows(() => client.atomic().deleteRange(forgotten), RequestError, "prefix is undefined");
+    golden(
+      "undefined-prefix",
+      (await assertRejects(() => client.deleteRange(forgotten), RequestError)).message,
+    );
+    golden(
+      "atomic-undefined-prefix",
+      assertThrows(() => client.atomic().deleteRange(forgotten), RequestError).message,
+    );
     for (const options of [{ ttl: 10 }, { expireIn: 10 }]) {
       await assertRejects(
         () => client.put("a", "2", options as { ttlMs?: number }),
         RequestError,
-        'did you mean "ttlMs"?',
+        '"ttlMs"',
       );
     }
     assertEquals(await client.count(), 1);
@@ -213,7 +227,7 @@ storeTest(
       await assertRejects(
         () => client.put("a", value as unknown as string),
         RequestError,
-        "give text",
+        "Uint8Array",
         `${value}`,
       );
     }
@@ -244,8 +258,8 @@ storeTest("a database has tuples for keys, and plain keys are none of its", asyn
   ]]);
   assertEquals(await users.count({ prefix: ["ada"] }), 1);
   assertEquals(await client.count(), 1);
-  assertThrows(() => users.atomic().set("ada", "x"), RequestError, 'give ["ada"]');
-  assertThrows(() => client.atomic().set(["ada"], "x"), RequestError, "client.database() has tuples");
+  assertThrows(() => users.atomic().set("ada", "x"), RequestError, '["ada"]');
+  golden("tuple-key", assertThrows(() => client.atomic().set(["ada"], "x"), RequestError).message);
   assertEquals((await client.databases()).map(({ name, keyCount }) => [name, keyCount]), [["users", 2]]);
   await client.dropDatabase("users");
   assertEquals([await users.count(), (await client.databases()).length, await client.count()], [0, 0, 1]);
@@ -299,7 +313,10 @@ storeTest("a watch after a version tells what happened since; its signal ends it
   }
   assertEquals(seen, ["set b", "deleted a"]);
   assertEquals(watch.resumeAfter, (await client.get("b"))?.version);
-  assertThrows(() => client.watch({}, { after: "yesterday" }), RequestError, "20 hex digits");
+  golden(
+    "invalid-version",
+    assertThrows(() => client.watch({}, { after: "yesterday" }), RequestError).message,
+  );
 });
 
 storeTest("a watch after version 0 begins with the first change, and not now", async (client, cluster) => {
@@ -315,10 +332,10 @@ storeTest("a watch after version 0 begins with the first change, and not now", a
 
 Deno.test("what is no address is refused before anything is sent", async () => {
   for (const to of ["", "a b", "host:port", ":9001"]) {
-    await assertRejects(() => connect(to), RequestError, "is no address");
+    golden(`address-${JSON.stringify(to)}`, (await assertRejects(() => connect(to), RequestError)).message);
   }
   await assertRejects(() => connect([{ host: "a", port: 1 }] as never), RequestError);
-  await assertRejects(() => connect([]), RequestError, "servers is empty");
+  golden("no-servers", (await assertRejects(() => connect([]), RequestError)).message);
   const error = await assertRejects(() => connect("127.0.0.1:1", { timeoutMs: 50 }));
   assertInstanceOf(error, Error);
 });
@@ -344,13 +361,13 @@ storeTest("what is too much, or says two things, is refused before it is sent", 
   await assertRejects(() => many.commit(), RequestError, "1000");
   const keys = Array.from({ length: 101 }, (_, i) => `${i}`);
   await assertRejects(() => Array.fromAsync(client.watch({ keys })), RequestError, "100");
-  assertThrows(() => client.watch({ keys: [] }), RequestError, "keys is empty");
+  golden("watch-no-keys", assertThrows(() => client.watch({ keys: [] }), RequestError).message);
   const both = { ttlMs: 5, expiresAt: new Date() };
-  await assertRejects(() => client.put("a", "x", both), RequestError, "has ttlMs and expiresAt");
-  await assertRejects(
-    () => client.put("a", "x", { expiresAt: 5 as unknown as Date }),
-    RequestError,
-    "give a Date",
+  golden("conflicting-expiry", (await assertRejects(() => client.put("a", "x", both), RequestError)).message);
+  golden(
+    "invalid-expiry",
+    (await assertRejects(() => client.put("a", "x", { expiresAt: 5 as unknown as Date }), RequestError))
+      .message,
   );
 });
 
@@ -371,10 +388,12 @@ storeTest("a range that is removed in part does not say that nothing was done", 
   }
   let count = 0;
   cluster.intercept = () => ++count > 1 ? errorResponse("forbidden") : undefined;
-  await assertRejects(
-    () => client.deleteRange({ prefix: "k" }),
-    OutcomeUnknownError,
-    "entries are removed, and",
+  golden(
+    "partial-delete",
+    redact(
+      (await assertRejects(() => client.deleteRange({ prefix: "k" }), OutcomeUnknownError)).message,
+      NUMBERS,
+    ),
   );
 });
 

@@ -8,6 +8,10 @@ import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.t
 import type { Told } from "../../../src/client/store/calls.ts";
 import { type NewsSource, NewsWalk } from "../../../src/client/store/watch.ts";
 import { FakeTime } from "../fake_time.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/watch.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const WATCH: Watch = { space: "", keys: [], ranges: [], afterVersion: 0 };
 const NO_BYTES = new Uint8Array();
@@ -133,11 +137,8 @@ Deno.test("a watch says when what comes next is not kept any more, and ends quie
       yield { news: [{ version: 9, changes: [], more: false, goneUpTo: 9 }], toldUpTo: 9 };
     },
   };
-  const error = await assertRejects(
-    () => new NewsWalk(gone, WATCH).walk().next(),
-    CompactedError,
-    "read what is there",
-  );
+  const error = await assertRejects(() => new NewsWalk(gone, WATCH).walk().next(), CompactedError);
+  golden("compacted", error.message);
   assertEquals(error.version, "00000000000000090000");
   const ended = new NewsWalk(gone, WATCH, AbortSignal.abort());
   assertEquals(await ended.walk().next(), { done: true, value: undefined });
@@ -156,7 +157,7 @@ Deno.test("a watch after a version that the cluster has not reached says so; a n
     return new NewsWalk(nodes, { ...WATCH, afterVersion }).walk().next();
   };
   assertEquals((await walkAfter(7)).value?.version, 9);
-  await assertRejects(() => walkAfter(8), CompactedError, "is only at 00000000000000070000");
+  golden("future-version", (await assertRejects(() => walkAfter(8), CompactedError)).message);
 });
 
 Deno.test("a second loop over a watch goes on in the middle of a write, where the first one was left", async () => {

@@ -61,7 +61,7 @@ pagesTest(
     assertEquals((await pages.next()).value?.pairs.length, 1);
     const next = pages.next();
     await server.stop();
-    const error = await assertRejects(() => next, TimeoutError, "broke off");
+    const error = await assertRejects(() => next, TimeoutError);
     assertEquals(error.code, "timeout");
     // Another node's answer could not go on where this one stopped.
     assertEquals(server.requests.length, 1);

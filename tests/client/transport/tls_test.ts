@@ -18,11 +18,17 @@ import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
 import { certified, CLUSTER, FOREIGN, HOME, type Wish } from "../../platform/deno/certificates.ts";
+import { redact } from "../../node/redact.ts";
+import { RecordedLog } from "../../node/recorded_log.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/tls.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A cluster of three nodes in this process. */
 class TlsCluster implements AsyncDisposable {
   readonly directory = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
-  readonly lines: string[] = [];
+  readonly log = new RecordedLog();
   readonly nodes: RunningNode[] = [];
   readonly ports = freePorts(HOST, 9);
 
@@ -47,7 +53,7 @@ class TlsCluster implements AsyncDisposable {
     await Promise.all([1, 2, 3].map(async (node) => {
       await this.certify(node, wish);
       const dataDirectory = `${this.directory}/data/${node}`;
-      const log = (line: string) => this.lines.push(line);
+      const log = this.log.write;
       this.nodes.push(await startNode({ config, node, dataDirectory, isNewCluster: true, log }));
     }));
   }
@@ -89,17 +95,14 @@ testOnLoopback(
       return (await assertRejects(() => client.ping(), Error)).message;
     };
     const brief = { timeoutMs: 700 };
-    assertMatch(
-      await failureOf(cluster.options(undefined, brief)),
-      /does not use TLS, which this cluster demands/,
-    );
+    golden("plaintext", redact(await failureOf(cluster.options(undefined, brief))));
     assertMatch(
       await failureOf(cluster.options({ ca: FOREIGN.cert }, brief)),
-      /is tls.ca that of the cluster\?/,
+      /tls\.ca/,
     );
     assertMatch(
       await failureOf(cluster.options({ ca: HOME.cert }, { ...brief, cluster: { id: "away" } })),
-      /that of node \d of cluster "home", and this client talks to cluster "away"/,
+      /"home".*"away"/,
     );
 
     const silence = await silenceAt(
@@ -121,11 +124,11 @@ testOnLoopback(
     await cluster.start();
     const both = HOME.cert + FOREIGN.cert;
     const store = await connect(cluster.options({ ca: both }));
-    const saying = (words: string) => cluster.lines.filter((line) => line.includes(words)).length;
+    const reloads = () => cluster.log.count({ event: "certificate_reloaded" });
     const changeAll = async (what: string, change: (node: number) => Promise<void> | void) => {
-      const before = saying("uses its new certificate");
+      const before = reloads();
       for (const node of [1, 2, 3]) await change(node);
-      await until(() => saying("uses its new certificate") >= before + 3, what, 20_000);
+      await until(() => reloads() >= before + 3, what, 20_000);
       await store.put("step", what);
     };
     await changeAll("they trust both", () => Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, both));
@@ -147,8 +150,8 @@ testOnLoopback(
 Deno.test("tls takes the text of files and not their paths, and a certificate only with its key", () => {
   const servers = [{ host: HOST, port: 1 }];
   const open = (tls: TlsOptions) => () => new RpcClient({ servers, tls }).close();
-  assertThrows(open({ ca: "tls/ca.pem" }), Error, "tls.ca is no text in PEM; give what the file holds");
-  assertThrows(open({ ca: HOME.cert, cert: HOME.cert }), Error, "tls has only one of cert and key");
+  golden("ca-not-pem", assertThrows(open({ ca: "tls/ca.pem" }), Error).message);
+  golden("missing-key", assertThrows(open({ ca: HOME.cert, cert: HOME.cert }), Error).message);
 });
 
 testOnLoopback(
@@ -169,10 +172,10 @@ testOnLoopback(
       (await assertRejects(() => pingAs(...who), UnauthenticatedError)).message;
 
     await pingAs("web");
-    assertMatch(await refusalOf("web", { fromDay: -5 }), /its certificate ended on /);
-    assertMatch(await refusalOf("web", { authority: FOREIGN }), /its certificate is not from an authority/);
-    assertMatch(await refusalOf("shop"), /its certificate is that of client "shop" of cluster "home"/);
-    assertMatch(await refusalOf(undefined), /or none that it knows$/);
+    golden("expired", redact(await refusalOf("web", { fromDay: -5 })));
+    golden("untrusted-ca", redact(await refusalOf("web", { authority: FOREIGN })));
+    golden("unknown-client", redact(await refusalOf("shop")));
+    golden("no-certificate", redact(await refusalOf(undefined)));
   },
 );
 
@@ -184,7 +187,10 @@ testOnLoopback(
     const servers = [{ host: HOST, port: 1 }];
     for (const pair of [{ cert: own.cert, key: other.key }, { cert: own.key, key: own.cert }]) {
       using client = new RpcClient({ servers, tls: { ca: HOME.cert, ...pair } });
-      await assertRejects(() => client.put("k", "v"), RequestError, "does not belong to its certificate");
+      golden(
+        "mismatched-key",
+        redact((await assertRejects(() => client.put("k", "v"), RequestError)).message),
+      );
     }
   },
 );

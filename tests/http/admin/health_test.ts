@@ -1,9 +1,13 @@
 /** What a real node says of itself over HTTP. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import type { StateMachine } from "../../../src/state_machine/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpNode } from "../http_node.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/health.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnLoopback("a node that leads is ready, and its status has the names of the command line", async () => {
   await using node = await HttpNode.start();
@@ -46,8 +50,9 @@ testOnLoopback("a node that leads is ready, and its status has the names of the 
 testOnLoopback("a node without the others lives, and says why it is not ready", async () => {
   await using node = await HttpNode.start(3, { isNewCluster: false });
   assertEquals((await node.get("/healthz")).status, 200);
-  const text = "node 1 takes no part yet, since its disk is empty\n";
-  assertEquals(await node.get("/readyz"), { status: 503, text });
+  const { status, text } = await node.get("/readyz");
+  assertEquals(status, 503);
+  golden("empty-disk", text);
 });
 
 testOnLoopback("a node with another state machine has the port, and no databases", async () => {
@@ -64,5 +69,6 @@ testOnLoopback("a node with another state machine has the port, and no databases
   assertEquals((await node.get("/healthz")).status, 200);
   assertEquals((await node.get("/kv/snapshot_read")).status, 404);
   const opened = await node.fetch("/", { method: "POST" });
-  assertMatch(`${opened.status} ${await opened.text()}`, /^404 this node runs another state machine/);
+  assertEquals(opened.status, 404);
+  golden("custom-state-machine", await opened.text());
 });

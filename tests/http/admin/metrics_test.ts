@@ -20,7 +20,7 @@ interface Parsed {
 testOnLoopback("a parser that others wrote reads /metrics, and finds there what was done", async () => {
   await using node = await HttpNode.start();
   using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
-  await untilLeads(node.lines);
+  await untilLeads(node.log);
   for (let i = 0; i < 20; i++) await client.put(`key ${i}`, "value");
   const { text } = await node.get("/metrics");
   const families: readonly Parsed[] = parsePrometheusTextFormat(text);

@@ -9,6 +9,10 @@ import { Refusal } from "../../../src/http/mod.ts";
 import { ClusterStore } from "../../../src/http/kv_connect/cluster_store.ts";
 import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
 import { FakeTime } from "../../client/fake_time.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/cluster_store.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const LIST = {
   space: "default",
@@ -49,10 +53,7 @@ Deno.test("a list that has little time left when its turn comes is not begun, an
   void read("plain");
   void read("again", true);
   while (time.now() < 22_000) await time.pass(250);
-  assertEquals(ends.slice(1), [
-    "again: waited 15 s behind other reads; nothing was done",
-    "plain: waited 15 s behind other reads; nothing was done",
-  ]);
+  golden("queue-timeout", ends.slice(1));
   store.close();
 });
 

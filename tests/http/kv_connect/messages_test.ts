@@ -3,8 +3,12 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { Door } from "../test_server.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/messages.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const SET_A_HELLO_BY_DENO = "1216 0a03026100 120d 0a09ff10220568656c6c6f 1001 1801";
 const SET_A_HELLO_BY_NPM = "121e 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801 2000 2a00 3200 3800";
@@ -89,10 +93,9 @@ Deno.test("an expiry is kept for sets alone; 0 and -1 are none", async () => {
   await sends(door, "atomic_write", expiring("01", minusOne));
   const expiries = door.store.written.flatMap(({ mutations }) => mutations.map((each) => each.expiresAtMs));
   assertEquals(expiries, [1_000, 0, 0, 0]);
-  assertEquals(
-    await sends(door, "atomic_write", expiring("01", "feffffffffffffffff01")),
-    "400 expire_at_ms is -2; give a time after 1970, or 0 for never",
-  );
+  const rejected = await sends(door, "atomic_write", expiring("01", "feffffffffffffffff01"));
+  assertMatch(rejected, /^400 /);
+  golden("negative-expiry", rejected);
 });
 
 Deno.test("databases are apart, by their address", async () => {

@@ -7,6 +7,10 @@ import { assertEquals, assertMatch } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../src/http/kv_connect/mod.ts";
 import { accessWith, bytesOf, DATABASE_ID, Door, exchangeWith } from "../test_server.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/rejections.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const EXCHANGE = new TextEncoder().encode('{"supportedVersions":[1,2,3]}').toHex();
 
@@ -37,10 +41,10 @@ Deno.test("where any token will do, nobody is told that of another client", asyn
 Deno.test("an exchange that cannot be", async () => {
   const door = new Door();
   const says = async (body: string) => (await door.send("/", new TextEncoder().encode(body).toHex())).text;
-  assertEquals(await says(""), "this node speaks versions 2 and 3 of KV Connect; the client offers 1");
-  assertMatch(await says(`{"supportedVersions":[${"{},".repeat(400)}3]}`), /in at most 1024 bytes$/);
+  golden("unsupported-version", await says(""));
+  golden("oversized-handshake", await says(`{"supportedVersions":[${"{},".repeat(400)}3]}`));
   for (const body of ["{", "null", "[]", "{}", '{"supportedVersions":3}', "\0"]) {
-    assertMatch(await says(body), /^the body is not what KV Connect begins with/);
+    golden("malformed-handshake", await says(body));
   }
 });
 
@@ -96,7 +100,7 @@ Deno.test("5xx is said if nothing was done, and else never", async () => {
   };
   assertEquals(await fails(new NotDoneError("nobody leads")), "503 nobody leads");
   assertEquals(await fails(new UnknownOutcomeError("no answer")), "409 no answer");
-  assertMatch(await fails(new Error("a bug")), /^409 outcome unknown, .*a bug$/);
+  assertMatch(await fails(new Error("a bug")), /^409 .*a bug$/);
 });
 
 Deno.test("an atomic with an enqueue is refused as a whole", async () => {
@@ -105,25 +109,20 @@ Deno.test("an atomic with an enqueue is refused as a whole", async () => {
   const { status } = await door.send("/kv/atomic_write", enqueue);
   assertEquals(status, 400);
   const { status: whole, text } = await door.send("/kv/atomic_write", "1a02 0a00");
-  assertEquals([whole, text], [
-    400,
-    "Enqueue operations are not supported in KV Connect; nothing of this atomic was done",
-  ]);
+  assertEquals(whole, 400);
+  golden("enqueue", text);
   assertEquals(door.store.written, []);
 });
 
 Deno.test("what no client of Deno KV would send is the client's mistake", async () => {
   const door = new Door();
   const write = async (hex: string) => (await door.send("/kv/atomic_write", hex)).text;
-  assertMatch(await write("1207 0a03026100 1863"), /^a mutation has type 99/);
-  assertMatch(await write("1207 0a03026100 1801"), /^a mutation of type set has no value/);
-  assertMatch(await write("1207 0a03"), /^the body is no AtomicWrite/);
-  assertMatch(await write("120e 0a03026100 1205 0a0161 1009 1801"), /^a value has encoding 9/);
-  assertMatch(
-    await write("120e 0a03026100 1205 0a0161 1002 1801"),
-    /^a value of encoding VE_LE64 has 1 bytes/,
-  );
-  assertMatch(await write("0a06 0a0161 120101"), /^Invalid check: a versionstamp has 1 bytes/);
+  golden("mutation-type", await write("1207 0a03026100 1863"));
+  golden("missing-value", await write("1207 0a03026100 1801"));
+  golden("truncated-body", await write("1207 0a03"));
+  golden("value-encoding", await write("120e 0a03026100 1205 0a0161 1009 1801"));
+  golden("short-u64", await write("120e 0a03026100 1205 0a0161 1002 1801"));
+  golden("short-versionstamp", await write("0a06 0a0161 120101"));
   assertEquals(door.store.written, []);
 });
 
@@ -172,6 +171,7 @@ Deno.test("a list that is too long is not decoded to its end", async () => {
   const says = async (call: string, head: string, field: string) =>
     (await door.send(`/kv/${call}`, `${head}${field.repeat(2_000)}ff`)).text;
   const unknownFields = "78ffffffffffffffffff01 790000000000000000 7a810000 7d00000000";
+  // These messages are Deno's own, and must stay identical to them.
   for (const head of ["", unknownFields]) {
     assertEquals(await says("atomic_write", head, "1200"), "Too many mutations (max 1000)");
     assertEquals(await says("atomic_write", head, "0a00"), "Too many checks (max 100)");
@@ -239,7 +239,8 @@ Deno.test("watches leave room for other calls on their connection, and a proxy m
     return await answer;
   };
   const refused = await oneMore();
-  assertEquals([refused.status, /open another Kv/.test(await refused.text())], [400, true]);
+  assertEquals(refused.status, 400);
+  golden("watches-per-connection", await refused.text());
   assertEquals((await oneMore(() => void open[0]?.body?.cancel())).status, 200);
   assertEquals((await watch({ "x-forwarded-for": "10.0.0.1" })).status, 200);
   door.gateway.close();

@@ -3,10 +3,14 @@
  *
  * @module
  */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
 import { accessWith, bytesOf, Door, exchangeWith, SET_A, WATCH_A } from "../test_server.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/watches.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const SET_B = "1216 0a03026200 120d 0a09ff0f220568656c6c6f 1001 1801";
 const PING = "00000000";
@@ -137,7 +141,7 @@ Deno.test("the watches of all tokens have one room, and each token has a few bey
   assertEquals([await countUntilRefused("first"), await countUntilRefused("second")], [64 + 128, 64]);
   const refusal = await ask("first");
   assertEquals(refusal.status, 503);
-  assertMatch(await refusal.text(), /more than 128 watches; .* raise limits\.memory_bytes$/);
+  golden("watch-limit", await refusal.text());
   door.watchersGone.resolve();
   await settled();
   assertEquals([countedBytesOf(door), (await ask("first")).status], [0, 200]);
@@ -173,7 +177,7 @@ Deno.test("a token that was taken back cannot keep the room of its watches", asy
   door.clock.pass(DEFAULT_LIMITS.idleTimeoutMs - 1);
   assertEquals(closings, []);
   door.clock.pass(1);
-  assertMatch(closings.join(), /^has not taken the end of a watch 60 s after its token was taken back/);
+  golden("revoked-token", closings.join());
 });
 
 Deno.test("its connection stays if it takes the end of its watches", async () => {

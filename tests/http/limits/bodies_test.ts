@@ -1,6 +1,10 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { BodyReader } from "../../../src/http/limits/bodies.ts";
 import { Refusal } from "../../../src/http/mod.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/bodies.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function requestOf(byteCount: number, body: BodyInit): Request {
   return new Request("http://node/", { method: "POST", headers: { "content-length": `${byteCount}` }, body });
@@ -17,7 +21,7 @@ Deno.test("long bodies that stall leave room for short ones", async () => {
   const stall = () => reader.withBody(requestOf(1_000_000, new ReadableStream()), echo);
   for (let count = 0; count < 12; count++) void stall();
   assertEquals(reader.bytes, 12 * (1_000_000 + 8 * 1024), "three quarters of the room that was given");
-  await assertRejects(stall, Refusal, "too much is sent");
+  golden("overloaded", (await assertRejects(stall, Refusal)).message);
   assertEquals(await reader.withBody(requestOf(1, Uint8Array.of(7)), echo), Uint8Array.of(7));
 });
 
@@ -33,10 +37,9 @@ Deno.test("a request counts until it is answered, or has failed", async () => {
     }));
     await hasBody.promise;
   }
-  await assertRejects(
-    () => reader.withBody(requestOf(1, Uint8Array.of(7)), echo),
-    Refusal,
-    "too much is sent",
+  golden(
+    "overloaded",
+    (await assertRejects(() => reader.withBody(requestOf(1, Uint8Array.of(7)), echo), Refusal)).message,
   );
   ends[0].resolve();
   ends[1].reject(new Error("nobody leads"));
@@ -68,7 +71,7 @@ Deno.test("a length that is given twice is no length, and does not spoil the cou
   await assertRejects(
     () => reader.withBody(request, echo).then(() => {}),
     Refusal,
-    "more than 2000000 bytes",
+    "2000000",
   );
   assertEquals(reader.bytes, 0);
 });

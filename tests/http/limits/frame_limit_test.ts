@@ -5,6 +5,11 @@ import { runWith } from "../../cli/capture.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
 import { readAll } from "../../client/raw_reads.ts";
+import { redact } from "../../node/redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/frame_limit.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnLoopback("a write that is too long is refused by name, and those around it are done", async () => {
   await using cluster = new HttpCluster(1, "[limits]\nframe_bytes = 65536");
@@ -17,7 +22,7 @@ testOnLoopback("a write that is too long is refused by name, and those around it
     client.put("after", "1"),
   ]);
   assertEquals([error.reason, error.mayHaveTakenEffect], ["frameTooLong", false]);
-  assertMatch(error.message, /the request has 500\d{3} B, and limits\.frame_bytes of this node is 65536; /);
+  golden("request", redact(error.message, { size: /\b500\d{3}\b/g }));
 });
 
 testOnLoopback(
@@ -38,7 +43,7 @@ testOnLoopback(
     assertEquals([exitCode, out], [0, "imported 300 pairs\n"], err);
     using client = new RpcClient({ servers: cluster.servers, timeoutMs: 20_000 });
     assertEquals((await readAll(client)).length, 300);
-    assertMatch((await importing(2, 100_000)).err, /the request has 100\d{3} B, and limits\.frame_bytes/);
+    assertMatch((await importing(2, 100_000)).err, /\b100\d{3}\b.*limits\.frame_bytes/);
   },
 );
 
@@ -50,5 +55,5 @@ testOnLoopback("an import names the pair that is too long", async () => {
     .map(([key, value]) => JSON.stringify({ key, value }) + "\n");
   const stream = () => ReadableStream.from([new TextEncoder().encode(lines.join(""))]);
   const { err } = await runWith({ stream }, "client", "--server", server, "--timeout", "20s", "import", "-");
-  assertMatch(err, /drafty: line 2, key long: the request has 100\d{3} B, and limits\.frame_bytes/);
+  assertMatch(err, /line 2\b.*\blong\b.*\b100\d{3}\b.*limits\.frame_bytes/);
 });

@@ -1,5 +1,5 @@
 /** Deno's client repeats a request after a 503, and no call fails. So the node tells its operator that it has no room. */
-import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { runtimePlatform } from "../../../src/client/mod.ts";
 import { LEAST_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import type { LogDetails } from "../../../src/observability/console/mod.ts";
@@ -7,6 +7,10 @@ import { ClusterStore } from "../../../src/http/kv_connect/cluster_store.ts";
 import { Refusal } from "../../../src/http/mod.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/overload.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** Bodies of this length fill the share of any machine long before all have begun. */
 const BODY_BYTES = 2_000_000;
@@ -39,7 +43,7 @@ testOnLoopback("a node that has no room for requests over HTTP warns, and names 
     await Promise.all(readings);
   }
   const [first] = logged.filter(({ line }) => line.includes("503"));
-  assertMatch(first?.line ?? "", /^node 1 http port: answers 503: too much .* \(limits\.memory_bytes\)/);
+  golden("log", first?.line ?? "");
   assertEquals(first?.level, "warn");
 });
 

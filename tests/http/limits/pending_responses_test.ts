@@ -3,11 +3,15 @@
  *
  * @module
  */
-import { assert, assertEquals, assertInstanceOf, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertInstanceOf } from "@std/assert";
 import { type ClientLine, Refusal } from "../../../src/http/mod.ts";
 import { OwedAnswer, OwedAnswers } from "../../../src/http/limits/pending_responses.ts";
 import { Writers } from "../../../src/http/limits/writers.ts";
 import { ManualClock } from "../test_server.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/pending_responses.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ROOM_BYTES = 1_000_000;
 /** What one connection may hold. */
@@ -152,12 +156,12 @@ Deno.test("who takes nothing is closed only while others wait, and later if he h
   await passReading(5);
   assertEquals(deaf.line.closedBecause, undefined);
   await passReading(1);
-  assertMatch(deaf.line.closedBecause ?? "", /for 5 s while others waited \(limits.frame_timeout_ms\)/);
+  golden("stalled-reader", deaf.line.closedBecause ?? "");
   assertEquals(waiting.map(({ madeCount }) => madeCount), [2, 1]);
   await passReading(6);
   assertEquals(writer.line.closedBecause, undefined);
   await passReading(1);
-  assertMatch(writer.line.closedBecause ?? "", /for 12 s while others waited \(limits.idle_timeout_ms\)/);
+  golden("stalled-writer", writer.line.closedBecause ?? "");
   assertEquals([waiting.map(({ madeCount }) => madeCount), slow.line.closedBecause], [[2, 2], undefined]);
 });
 
@@ -180,14 +184,14 @@ Deno.test("only those are closed who are in the way, the longest first", async (
   const oversized = await room.ask(2 * SHARE_BYTES);
   const next = await room.ask(2 * SHARE_BYTES);
   await room.passSeconds(6);
-  assertMatch(oversized.line.closedBecause ?? "", /took nothing/);
+  golden("stalled-reader", oversized.line.closedBecause ?? "");
   assertEquals([next.madeCount, paused.line.closedBecause], [2, undefined]);
 
   await room.ask(SHARE_BYTES);
   await room.ask(SHARE_BYTES);
   const last = await room.ask(1_000);
   await room.passSeconds(6);
-  assertMatch(next.line.closedBecause ?? "", /took nothing/);
+  golden("stalled-reader", next.line.closedBecause ?? "");
   assertEquals([last.madeCount, paused.line.closedBecause], [2, undefined]);
 });
 

@@ -1,6 +1,10 @@
 /** Reads that wait must not take the room of writes. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { bytesOf, Door, exchangeWith, SET_A } from "../test_server.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/read_budget.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const GET_A = "0a0d 0a03026100 120402610000 1801";
 /** It holds 127 requests. */
@@ -24,7 +28,7 @@ Deno.test("reads have half of the room for requests, and one on each connection"
   assertEquals(waitingCount, 64);
   const refusal = await get();
   assertEquals(refusal.status, 503);
-  assertMatch(await refusal.text(), /^more than 64 reads wait .*limits\.memory_bytes/);
+  golden("queue-full", await refusal.text());
   const other = door.send("/kv/snapshot_read", GET_A, lengthOf(GET_A));
   await new Promise((resolve) => setTimeout(resolve));
   answered.resolve();

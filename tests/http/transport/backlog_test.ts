@@ -1,5 +1,5 @@
 /** What clients with a token can make Deno's server hold. */
-import { assert, assertEquals, assertLess, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertLess } from "@std/assert";
 import { concat } from "@std/bytes";
 import { Http2Streams } from "../../../src/http/transport/http2_streams.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
@@ -13,6 +13,10 @@ import {
   windowFrame,
 } from "../../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/backlog.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const TOKEN = { authorization: "x" };
 const HEAD = "HTTP/1.1\r\nHost: localhost\r\nAuthorization: x\r\n";
@@ -121,7 +125,7 @@ testOnLoopback("answers that are not taken fill a room, and then each connection
   assertEquals(count, 47);
   const [{ share, bytes = 0, limitBytes } = {}] = port.listener.memory;
   assertEquals([share, limitBytes, bytes > MIB], ["http_streams", MIB, true]);
-  assertMatch(port.said[0] ?? "", /answers 503: too many requests are open, or their answers are not taken/);
+  golden("too-many-requests", port.said[0] ?? "");
   const client = stack.use(Deno.createHttpClient({ http1: false, http2: true }));
   for (let i = 0; i < 10; i++) {
     assertEquals(await (await fetch(port.url, { client, headers: TOKEN })).text(), "hello");
@@ -159,7 +163,7 @@ testOnLoopback("a client who sends empty frames is closed, though it has a token
   using client = await port.connect();
   void send(client, concat([PREFACE, NO_WINDOW_FRAME, endlessRequest("/", TOKEN, 10_000)]));
   await until(() => port.said.length > 0, "it is closed");
-  assert(port.said[0]?.includes("closed, too many frames that no request needs"), port.said[0]);
+  golden("control-frame-flood", port.said[0]!);
 });
 
 Deno.test("the window of a connection is followed, however its frames are cut; a narrow one has no reserve", () => {

@@ -11,6 +11,11 @@ import { StrangerBytes } from "../../../src/http/transport/unauthenticated_bytes
 import { endlessRequest, NO_WINDOW_FRAME, PING_FRAME, PREFACE } from "../../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
 import { certified, CLUSTER, HOME } from "../../platform/deno/certificates.ts";
+import { NUMBERS, redact } from "../../node/redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/relay.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const TOKEN = { authorization: "x" };
 const bytesOf = (text: string) => new TextEncoder().encode(text);
@@ -69,9 +74,7 @@ for (const [name, flood] of Object.entries(FLOODS)) {
     using stranger = await port.connect();
     void send(stranger, flood);
     await until(() => port.said.length > 0, "it is closed");
-    assertEquals(port.said, [
-      "http-connection-1: closed, those without a token have sent too much, and this one most",
-    ]);
+    golden("unauthenticated-flood", port.said);
     await rest(stranger);
     late.resolve(new Response());
   });
@@ -89,7 +92,7 @@ testOnLoopback(
     for (let i = 0; i < 50; i++) await send(stack.use(await port.connect()), flood);
     // Each has sent 27 KB, and 38 of those fit into a MiB.
     await until(() => port.listener.counts.closed.capacity >= 12, "the others are closed");
-    assertMatch(port.said[0] ?? "", /those without a token have sent too much/);
+    golden("unauthenticated-connections", redact(port.said[0] ?? "", NUMBERS));
     await probe();
     assertEquals(port.listener.counts.accepted, 51);
   },

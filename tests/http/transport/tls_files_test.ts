@@ -1,6 +1,6 @@
 /** Real nodes whose files for TLS change under them. */
 import { fileURLToPath } from "node:url";
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { TlsFiles } from "../../../bench/tls_files.ts";
 import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
@@ -29,8 +29,8 @@ testOnProcesses("a node hands on writes of Deno KV although its new ca.pem canno
   });
   const config = parseClusterConfig(`[cluster]\nid = "local"\n${tls.table}${nodes.join("")}`, "the test");
   const levels: unknown[] = [];
-  const log: Log = (line, details) => {
-    if (line.includes("goes on with the certificate")) levels.push(details?.level);
+  const log: Log = (_, details) => {
+    if (details?.fields?.event === "certificate_reload_failed") levels.push(details.level);
   };
   for (const node of [1, 2]) {
     const running = await startNode({
@@ -74,9 +74,10 @@ testOnProcesses("a node follows its relative files when the program goes to anot
   const program = `
     import { parseClusterConfig, startNode } from "${import.meta.resolve("../../../mod.ts")}";
     const [tokens, certificate] = [Promise.withResolvers(), Promise.withResolvers()];
-    const log = (line) => {
-      if (/ again: |tokens of before/.test(line)) tokens.resolve(line);
-      if (/uses its new|certificate that it had/.test(line)) certificate.resolve(line);
+    const log = (_, details) => {
+      const { event = "", count } = details?.fields ?? {};
+      if (event.startsWith("tokens_")) tokens.resolve(event + " " + count);
+      if (event.startsWith("certificate_")) certificate.resolve(event);
     };
     const config = parseClusterConfig(${JSON.stringify(toml)}, "the test");
     const node = await startNode({ config, node: 1, dataDirectory: "1", log });
@@ -89,5 +90,5 @@ testOnProcesses("a node follows its relative files when the program goes to anot
   const signal = AbortSignal.timeout(PATIENCE_MS);
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: folder, signal }).output();
   const text = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("");
-  assertMatch(text, /again: 0 tokens node 1 uses its new certificate/);
+  assertStringIncludes(text, "tokens_reloaded 0 certificate_reloaded");
 });

@@ -7,6 +7,10 @@ import { shownValue } from "../../../src/http/ui/entry_preview.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { Door, exchangeWith } from "../test_server.ts";
 import { HttpNode } from "../http_node.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/dashboard_memory.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const HOST = "127.0.0.1";
 
@@ -92,7 +96,7 @@ testOnLoopback("a long page of keys counts until it has left", async () => {
 
 Deno.test("a value that only Deno can read does not end the list of keys", () => {
   const value = Uint8Array.of(0xff, 0x0f, 0x5c, 0x01);
-  assertEquals(shownValue({ value, encoding: "v8" }), "(4 bytes, no preview available)");
+  golden("no-preview", shownValue({ value, encoding: "v8" }));
 });
 
 Deno.test("the dashboard truncates values that are large or expand through references", () => {

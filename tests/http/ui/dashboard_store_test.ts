@@ -4,6 +4,11 @@ import { connect } from "../../../src/client/mod.ts";
 import { shownValue } from "../../../src/http/ui/entry_preview.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpNode } from "../http_node.ts";
+import { redact } from "../../node/redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/dashboard_store.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnLoopback("keys are shown as people write them, page by page, and changes as they happen", async () => {
   await using node = await HttpNode.start();
@@ -40,9 +45,10 @@ testOnLoopback("only the page's own code can make the node do something", async 
   const foreign = await post({}, { node: 1 });
   assertEquals([foreign.status, await foreign.text()], [400, "the header x-drafty-page is missing\n"]);
   const wrong = await post({ "x-drafty-page": "yes" }, { node: "1" });
-  assertEquals([wrong.status, await wrong.text()], [400, 'node is "1"; give a whole number\n']);
+  assertEquals(wrong.status, 400);
+  golden("invalid-node", await wrong.text());
   const own = await post({ "x-drafty-page": "yes" }, { node: 1 });
-  assertMatch(await own.text(), /Node 1 has a snapshot up to entry \d+/);
+  golden("snapshot", redact(await own.text(), { index: /(?<=(entry|index) )\d+/g }));
 });
 
 testOnLoopback("requests that need no CORS preflight never reach the store", async () => {

@@ -15,6 +15,10 @@ import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { loadSha256 } from "../../../src/platform/deno/token_access.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, pause, until } from "../../node/loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/thread.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function joinedPipes(): [Pipes, Pipes] {
   const one: Pipes = new Pipes((...event) => queueMicrotask(() => other.handle(...event)));
@@ -64,7 +68,7 @@ Deno.test("nobody waits for a node that has hung for long, until it answers agai
   const turned = Promise.withResolvers<void>();
   let count = 0;
   const ask = sharedQuestion(() => turned.promise.then(() => ++count), 1);
-  for (let i = 0; i < 2; i++) await assertRejects(ask, Error, "has not answered");
+  for (let i = 0; i < 2; i++) golden("timeout", (await assertRejects(ask, Error)).message);
   turned.resolve();
   await pause(0);
   assertEquals(await ask(), 2);
@@ -135,7 +139,7 @@ testOnProcesses(
     const figures = () => said.length === 0 ? Promise.reject(new TypeError("a bug")) : NODE.figures();
     await using door = await doorOf({ ...NODE, figures, tell: (sentence) => said.push(sentence) });
     assertEquals([await door.statusOf("/metrics"), await door.statusOf("/metrics")], [500, 200]);
-    assertEquals(said, ["http port: answers 500: TypeError: a bug"]);
+    golden("internal-error-log", said);
   },
 );
 

@@ -21,6 +21,10 @@ import {
   told,
   until,
 } from "../loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/client_connection.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** More than the sockets of both ends hold. */
 const FLOOD_BYTES = 32 * 1024 * 1024;
@@ -311,7 +315,8 @@ testOnLoopback("ClientConnection has each piece of a long answer watched, under 
   await told((done) => client.whenAnswered(done));
   pair.near.close();
   await all;
-  assertEquals([[...seen], madeOutside], [["client-connection-1: a piece of a long answer"], 0]);
+  assertEquals(madeOutside, 0);
+  golden("stall-context", [...seen].join("\n"));
 });
 
 testOnLoopback(

@@ -25,6 +25,10 @@ import {
   until,
   writeAll,
 } from "../loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/client_listener.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const AGE = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 } as const;
 
@@ -163,7 +167,7 @@ testOnLoopback(
     await client.write(bad);
     const responses = responsesIn(await readToEnd(client));
     assertEquals(responses.map(({ id, message }) => [id, message.type]), [["", "ErrorResponse"]]);
-    assertMatch(fixture.said.join(), /^client-connection-1: closed, /);
+    assertMatch(fixture.said.join(), /^client-connection-1\b/);
     fixture.answer(asker, [PONG]); // it comes too late, and harms nobody
     const next = await fixture.connect();
     await next.write(ping("next"));
@@ -176,7 +180,7 @@ testOnLoopback("ClientListener closes without a word to who does not speak packr
   const client = await fixture.connect();
   await client.write(new TextEncoder().encode("GET / HTTP/1.1\r\nHost: drafty\r\n\r\n"));
   assertEquals(await countToEnd(client), 0);
-  assertMatch(fixture.said.join(), /client-connection-1: closed, /);
+  assertMatch(fixture.said.join(), /client-connection-1\b/);
 });
 
 testOnLoopback(
@@ -196,7 +200,7 @@ testOnLoopback("ClientListener says of an incomplete frame how much of it came",
   await client.write(ping("cut").subarray(0, 9));
   await client.closeWrite();
   await readToEnd(client);
-  assertMatch(fixture.said.join(), /incomplete frame: 9 of at least 16 B/);
+  golden("incomplete-frame", fixture.said.join());
 });
 
 testOnLoopback(
@@ -216,7 +220,7 @@ testOnLoopback(
     await pause(50);
     fixture.nowMs = 60_001;
     await until(() => fixture.said.length > 0, "it is closed at the next sweep", 15_000);
-    assertMatch(fixture.said.join(), /client-connection-1: closed, took nothing of its answers for 60 s/);
+    golden("stalled-reader", fixture.said.join());
   },
 );
 

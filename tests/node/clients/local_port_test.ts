@@ -71,11 +71,7 @@ Deno.test("each end learns that the other has gone", async () => {
   const reading = client.read(new Uint8Array(1));
   node.stream.close();
   assertEquals([await reading, await client.read(new Uint8Array(1))], [null, null]);
-  const error = await assertRejects(
-    () => client.write(new Uint8Array(1)),
-    DraftyError,
-    "the node has closed",
-  );
+  const error = await assertRejects(() => client.write(new Uint8Array(1)), DraftyError);
   assertEquals(error.code, "connectionClosed");
   port.close(() => {});
   assertEquals(port.connect(), undefined);

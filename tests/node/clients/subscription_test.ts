@@ -24,6 +24,7 @@ import { startNode } from "../../../src/server/start.ts";
 import { NewsStream } from "../../../src/replica/requests/watch_stream.ts";
 import { questionOf } from "../../kv/store_commands.ts";
 import { HOST, testOnLoopback, until, untilLeads, writeAll } from "../loopback.ts";
+import { RecordedLog } from "../recorded_log.ts";
 
 const decoder = new TextDecoder();
 
@@ -243,15 +244,15 @@ async function startedNode(settings = ""): Promise<AsyncDisposable & { readonly 
   const directory = Deno.makeTempDirSync({ prefix: "drafty-subscription-" });
   const text = `[cluster]\nid = "t"\n${settings}` +
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
-  const lines: string[] = [];
+  const log = new RecordedLog();
   const node = await startNode({
     config: parseClusterConfig(text, "the test"),
     node: 1,
     dataDirectory: `${directory}/1`,
     isNewCluster: true,
-    log: (line) => lines.push(line),
+    log: log.write,
   });
-  await untilLeads(lines);
+  await untilLeads(log);
   return {
     port,
     async [Symbol.asyncDispose]() {

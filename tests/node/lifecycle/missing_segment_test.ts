@@ -1,11 +1,17 @@
 /** The only voter has lost the end of its log. Nobody can give that back. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { parseClusterConfig, type RunningNode, startNode } from "../../../node.ts";
 import { hintOf } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
+import type { Log } from "../../../src/observability/log/log.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
 import { readAll } from "../../client/raw_reads.ts";
+import { redact } from "../redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/missing_segment.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const PAIRS = 5;
 
@@ -22,7 +28,7 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
         "the test",
       );
       let node: RunningNode | undefined;
-      const start = async (log: (line: string) => void = () => {}) =>
+      const start = async (log: Log = () => {}) =>
         node = await startNode({ config, node: 1, dataDirectory, log });
       try {
         using client = new RpcClient({ servers: [{ host: HOST, port }], timeoutMs: 20_000 });
@@ -36,16 +42,14 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
         // A service manager starts it again, and that must not wear the refusal off.
         for (let starts = 0; starts < 2; starts++) {
           const leads = Promise.withResolvers<undefined>();
-          const { ended } = await start((line) => line.includes("to leader") && leads.resolve(undefined));
+          const { ended } = await start((_, details) =>
+            details?.fields?.to === "leader" && leads.resolve(undefined)
+          );
           const error = (await Promise.race([ended, leads.promise]))?.error;
           assertEquals(error?.code, "missingSegment");
-          assertMatch(
-            error?.message ?? "",
-            new RegExp(`lacks its last segment, ${lost.at(-1)}, .*put it back`),
-          );
-          assertMatch((error && hintOf(error)) ?? "", /"drafty recover .*\/1"/);
+          golden("error", redact(error?.message ?? "", { folder, segment: lost.at(-1)! }));
           // The lost files may have named members that came later. To go on without them would split the cluster.
-          assertMatch((error && hintOf(error)) ?? "", /^if the cluster has other nodes, start them first/);
+          golden("hint", redact((error && hintOf(error)) ?? "", { folder }));
         }
 
         for (const name of lost) Deno.renameSync(`${folder}/${name}`, `${dataDirectory}/${name}`);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { assertEquals, assertNotMatch, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { DraftyError, PacketReader } from "../../../packraft/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
@@ -11,6 +11,11 @@ import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { startNode } from "../../../src/server/start.ts";
 import type { NodeOptions } from "../../../src/node/mod.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
+import { RecordedLog } from "../recorded_log.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/node_addresses.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A name that nobody resolves: whoever looks for the node there does not find it on loopback by chance. */
 const NAME = "node1.invalid";
@@ -23,7 +28,7 @@ async function withNode(
     readonly address?: string;
     readonly isInsecure?: boolean;
   },
-  use: (ports: readonly [peer: number, client: number], lines: readonly string[]) => Promise<void>,
+  use: (ports: readonly [peer: number, client: number], log: RecordedLog) => Promise<void>,
 ): Promise<void> {
   const directory = Deno.makeTempDirSync({ prefix: "drafty-place-" });
   const [peer = 0, client = 0, unused = 0] = freePorts(HOST, 3);
@@ -31,7 +36,7 @@ async function withNode(
     `[[nodes]]\nid = ${id}\nhost = "${host}"\n${more}peer_port = ${ports[0]}\nclient_port = ${ports[1]}\n`;
   const listen = given.listen === undefined ? "" : `listen = "${given.listen}"\n`;
   const other = given.other === undefined ? "" : nodeOf(2, HOST, [given.other, unused]);
-  const lines: string[] = [];
+  const log = new RecordedLog();
   const options: NodeOptions = {
     config: parseClusterConfig(
       `[cluster]\ninsecure = ${given.isInsecure ?? true}\n${nodeOf(1, NAME, [peer, client], listen)}${other}`,
@@ -40,14 +45,14 @@ async function withNode(
     node: 1,
     dataDirectory: `${directory}/1`,
     isNewCluster: true,
-    log: (line) => lines.push(line),
+    log: log.write,
     ...(given.address === undefined
       ? {}
       : { address: { host: given.address, peerPort: peer, clientPort: client } }),
   };
   const running = await startNode(options);
   try {
-    await use([peer, client], lines);
+    await use([peer, client], log);
   } finally {
     await running.stop();
     Deno.removeSync(directory, { recursive: true });
@@ -89,13 +94,11 @@ testOnLoopback(
 testOnLoopback(
   "a node that is insecure on purpose says so when it starts, and whenever it is asked",
   async () => {
-    await withNode({ listen: "0.0.0.0" }, async ([, port], lines) => {
-      const warning =
-        "insecure on purpose, without TLS and without tokens; whoever reaches the ports can read and " +
-        "change everything";
-      assertEquals(lines.includes(`node 1 is ${warning}`), true);
+    await withNode({ listen: "0.0.0.0" }, async ([, port], log) => {
       using client = new RpcClient({ servers: [{ host: HOST, port }] });
-      assertEquals((await client.status()).warnings, [warning]);
+      const { warnings = [] } = await client.status();
+      golden("insecure-warning", warnings);
+      assertStringIncludes(log.lines().join("\n"), warnings[0]!);
     });
     await withNode({ listen: HOST, isInsecure: false }, async ([, port]) => {
       using client = new RpcClient({ servers: [{ host: HOST, port }] });
@@ -111,7 +114,7 @@ for (const way of WAYS) {
     `a node tells the others where they find it, not where it listens (${name}: ${host})`,
     async () => {
       using second = Deno.listen({ hostname: HOST, port: 0 });
-      await withNode({ ...way, other: second.addr.port }, async ([peerPort], lines) => {
+      await withNode({ ...way, other: second.addr.port }, async ([peerPort], log) => {
         using connection = await second.accept();
         const reader = new PacketReader({ families: ["peer"] });
         const buffer = new Uint8Array(4_096);
@@ -124,7 +127,7 @@ for (const way of WAYS) {
           NAME,
           peerPort,
         ]);
-        assertNotMatch(lines.join("\n"), /tell the others/);
+        assertEquals(log.lines({ event: "address_mismatch" }), []);
       });
     },
   );

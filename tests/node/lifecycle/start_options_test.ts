@@ -9,6 +9,11 @@ import { StorageError } from "../../../src/storage/errors.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
+import { RecordedLog } from "../recorded_log.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/start_options.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** Options that are right, for a node alone. */
 function rightOptions(): ServingOptions & Disposable {
@@ -52,7 +57,7 @@ testOnLoopback("an option of the wrong type is named", async () => {
     const error = await assertRejects(() => startNode({ ...options, [field]: value }), ConfigError, field);
     assertEquals(error.field, field);
   }
-  await assertRejects(() => startNode(undefined as never), ConfigError, "config is nothing");
+  assertEquals((await assertRejects(() => startNode(undefined as never), ConfigError)).field, "config");
 });
 
 testOnProcesses("a node keeps its relative directory when the program goes to another one", async () => {
@@ -97,9 +102,9 @@ testOnLoopback("a start warns if the machine has another digest than its snapsho
   await client.snapshot();
   await first.stop();
   const warningsWith = async (machine: Counter) => {
-    const lines: string[] = [];
-    await (await startNode({ ...options, machine, log: (line) => lines.push(line) })).stop();
-    return lines.filter((line) => line.includes("another digest")).length;
+    const log = new RecordedLog();
+    await (await startNode({ ...options, machine, log: log.write })).stop();
+    return log.count({ event: "digest_mismatch" });
   };
   assertEquals(await warningsWith(new Counter()), 0);
   assertEquals(await warningsWith(Object.defineProperty(new Counter(), "digest", { value: 7 })), 1);
@@ -147,7 +152,10 @@ testOnLoopback("two nodes cannot share one state machine, but one may have it af
   await assertRejects(() => startNode({ ...first, node: 7 }), Error, "7");
   const node = await startNode(first);
   try {
-    await assertRejects(async () => (await startNode(second)).stop(), ConfigError, "node 1 uses already");
+    golden(
+      "shared-state-machine",
+      (await assertRejects(async () => (await startNode(second)).stop(), ConfigError)).message,
+    );
   } finally {
     await node.stop();
   }

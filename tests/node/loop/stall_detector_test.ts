@@ -1,6 +1,10 @@
 import { assertEquals } from "@std/assert";
 import { TroubleLog } from "../../../src/node/throttled_log.ts";
 import { TurnWatch } from "../../../src/node/loop/stall_detector.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/stall_detector.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("TurnWatch counts long turns, and names what a very long one began with", () => {
   const lines: string[] = [];
@@ -15,10 +19,7 @@ Deno.test("TurnWatch counts long turns, and names what a very long one began wit
     assertEquals(watch.isLong, tookMs > 4);
     watch.end(() => "turn-7");
   }
-  assertEquals(lines, [
-    "turn-7 held up everything else for 250 ms, with AppendEntriesRequest and 2 more; " +
-    "2 turns took more than 10 ms since the start",
-  ]);
+  golden("iteration", lines);
 });
 
 Deno.test("TurnWatch lets a turn work for as long as it has waited for a slow disk, within limits", () => {
@@ -47,8 +48,5 @@ Deno.test("TurnWatch sees what belongs to no turn", () => {
   assertEquals(watch.during("turn-1", "recovery", taking(900), 1_000), 900);
   assertEquals(lines, []);
   watch.during("client-connection-3", "a piece of a long answer", taking(101));
-  assertEquals(lines, [
-    "client-connection-3 held up everything else for 101 ms, with a piece of a long answer; " +
-    "2 turns took more than 10 ms since the start",
-  ]);
+  golden("connection", lines);
 });

@@ -3,6 +3,10 @@ import { ConnectionTable } from "../../../src/node/net/connection_table.ts";
 import { TrackedConnection } from "../../../src/node/net/tracked_connection.ts";
 import { SocketStream } from "../../../src/platform/deno/net/socket_stream.ts";
 import { PLATFORM, SocketPair, testOnLoopback, until } from "../loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/connection_table.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const NUMBERS = {
   setting: "client_connections",
@@ -81,7 +85,8 @@ testOnLoopback(
     assertEquals(fixture.closed, ["mute idle"]);
     fixture.nowMs = 60_001;
     fixture.table.sweep();
-    assertEquals([fixture.closed[1], fixture.details[1]], ["spoken idle", "silent for 60 s"]);
+    assertEquals(fixture.closed[1], "spoken idle");
+    golden("idle", fixture.details[1]!);
     assertEquals(fixture.table.size, 0);
   },
 );
@@ -98,9 +103,8 @@ testOnLoopback(
       honest.heard(true, 10); // each piece completes one frame and begins the next
     }
     fixture.table.sweep();
-    assertEquals([fixture.closed, fixture.details], [["drip incomplete"], [
-      "incomplete frame: 7 B after 5 s (limits.frame_timeout_ms)",
-    ]]);
+    assertEquals(fixture.closed, ["drip incomplete"]);
+    golden("incomplete-frame", fixture.details);
   },
 );
 
@@ -137,7 +141,7 @@ testOnLoopback(
     fixture.nowMs = 60_001;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["never stalled"]);
-    assertEquals(fixture.details, ["took nothing of its answers for 60 s (limits.idle_timeout_ms)"]);
+    golden("stalled", fixture.details);
   },
 );
 
@@ -155,9 +159,7 @@ testOnLoopback(
     fixture.isCrowded = true;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["slow stalled"]);
-    assertEquals(fixture.details, [
-      "took longer than 5 s for an answer while others waited (limits.frame_timeout_ms)",
-    ]);
+    golden("slow", fixture.details);
   },
 );
 
@@ -340,10 +342,7 @@ Deno.test("a flood of connections that say nothing replaces itself, and nobody w
   for (let i = 1; i <= 5; i++) crowd.add(`client ${i}`, "10.0.0.1", true);
   for (let i = 1; i <= 50; i++) crowd.add(`silent ${i}`, `10.0.1.${i}`, false);
   assertEquals(crowd.closed, Array.from({ length: 47 }, (_, i) => `silent ${i + 1}`));
-  assertEquals(
-    crowd.details[0],
-    "more than 3 connections that had sent nothing whole (limits.new_connections)",
-  );
+  golden("new-connection-limit", crowd.details[0]!);
   const { open, new: isNew, accepted, closed } = crowd.table.counts;
   assertEquals([open, isNew, accepted, closed.capacity], [8, 3, 55, 47]);
 });
@@ -355,10 +354,7 @@ Deno.test("one address has its own limit, and an IPv6 network counts as one", ()
   crowd.add("b", "2001:db8::2", true);
   crowd.add("c", "2001:db8:0:0:5:6:7:8", true);
   assertEquals(crowd.closed, ["a"]);
-  assertEquals(
-    crowd.details,
-    ["more than 2 connections from 2001:db8:0:0::/64 (limits.connections_per_address)"],
-  );
+  golden("address-limit", crowd.details);
 });
 
 Deno.test("where all are too many, the address that has most makes room, however quiet the others are", () => {
@@ -366,7 +362,7 @@ Deno.test("where all are too many, the address that has most makes room, however
   crowd.add("quiet client", "10.0.0.1", true);
   for (let i = 1; i <= 5; i++) crowd.add(`busy ${i}`, "10.0.0.2", true);
   assertEquals(crowd.closed, ["busy 1", "busy 2"]);
-  assertEquals(crowd.details[0], "more than 4 connections (limits.client_connections)");
+  golden("connection-limit", crowd.details[0]!);
 });
 
 Deno.test("where all are too many, a stranger goes before a client of the address that has most", () => {

@@ -1,6 +1,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { PeerLink, type PeerLinkOptions } from "../../../src/node/peers/peer_link.ts";
 import { HOST, pause, PLATFORM, testOnLoopback, until } from "../loopback.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/peer_link.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A peer that writes down what comes on each connection. */
 class Peer implements AsyncDisposable {
@@ -164,7 +168,8 @@ testOnLoopback(
     const link = peer.link({ stallMs: 1_500 });
     for (let i = 0; i < 8; i++) link.send(new Uint8Array(4 * 1024 * 1024));
     await until(() => peer.losses.length > 0, "the stall is noticed");
-    assertEquals(peer.losses, [{ reason: "took no bytes for 1500 ms", count: 8 }]);
+    assertEquals(peer.losses.map(({ count }) => count), [8]);
+    golden("stalled", peer.losses[0]!.reason);
     stopped.resolve();
   },
 );
@@ -267,7 +272,8 @@ testOnLoopback("PeerLink.send() drops what exceeds the bound of its queue, and s
   link.send(new Uint8Array(5));
   link.send(new Uint8Array(4));
   await until(() => peer.connections[0]?.isClosed === true, "what fits is sent");
-  assertEquals([peer.received, peer.losses], [10, [{ reason: "6 B wait to be sent already", count: 1 }]]);
+  assertEquals([peer.received, peer.losses.map(({ count }) => count)], [10, [1]]);
+  golden("queue-full", peer.losses[0]!.reason);
 });
 
 testOnLoopback("PeerLink.close() ends a linger, and a closed link sends nothing", async () => {

@@ -8,6 +8,11 @@ import { answerable, PeerListener } from "../../../src/node/peers/peer_listener.
 import { AcceptingPort } from "../../../src/platform/deno/net/accepting_port.ts";
 import { voteRequestFrame } from "../../packraft/peer_packets.ts";
 import { closeIfOpen, countToEnd, HOST, pause, PLATFORM, testOnLoopback, told, until } from "../loopback.ts";
+import { redact } from "../redact.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/peer_listener.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 class Fixture implements AsyncDisposable {
   readonly received: string[] = [];
@@ -88,30 +93,21 @@ testOnLoopback(
   "PeerListener closes to who is no member, of another cluster, or looks for another node",
   async () => {
     await using fixture = new Fixture();
-    assertMatch(
-      await fixture.refuses(peerFrame({ clusterId: "away" })),
-      /message of cluster "away", this is cluster "home" /,
-    );
-    assertMatch(
-      await fixture.refuses(
-        peerFrame({ clusterUid: "1".repeat(32), from: 3, host: "victim.example", peerPort: 9 }),
+    golden("wrong-cluster-name", redact(await fixture.refuses(peerFrame({ clusterId: "away" }))));
+    golden(
+      "wrong-cluster-uid",
+      redact(
+        await fixture.refuses(
+          peerFrame({ clusterUid: "1".repeat(32), from: 3, host: "victim.example", peerPort: 9 }),
+        ),
+        { theirs: "1".repeat(32) },
       ),
-      /message of cluster "home" \(uid 1+\), this is cluster "home" \(uid 0+\); is a node or a directory in the wrong/,
     );
     assertEquals(fixture.strangers, [2, 3], "it is told so");
     assertEquals(fixture.strangerAt, `${HOST}:9`, "and only where it speaks from");
-    assertMatch(
-      await fixture.refuses(peerFrame({ to: 2 })),
-      /message for node 2, this is node 1; are addresses swapped/,
-    );
-    assertMatch(
-      await fixture.refuses(peerFrame({ from: 1 })),
-      /message from node 1, and this is node 1; is a copy of it running/,
-    );
-    assertMatch(
-      await fixture.refuses(peerFrame({ from: 65_536 })),
-      /message from node 65536, and ids end at 65535/,
-    );
+    golden("wrong-recipient", await fixture.refuses(peerFrame({ to: 2 })));
+    golden("own-id", await fixture.refuses(peerFrame({ from: 1 })));
+    golden("id-out-of-range", await fixture.refuses(peerFrame({ from: 65_536 })));
     assertEquals(fixture.received, []);
   },
 );
@@ -123,14 +119,11 @@ testOnLoopback("PeerListener changes nothing for bytes that are no message of a 
     envelope: { transactionId: "t" },
     message: { type: "PingRequest" },
   });
-  assertMatch(await fixture.refuses(request), /^peer-connection-1: closed, /);
-  assertMatch(
-    await fixture.refuses(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n")),
-    /peer-connection-2: closed, /,
-  );
+  golden("client-frame", await fixture.refuses(request));
+  golden("http-request", await fixture.refuses(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n")));
   const damaged = peerFrame();
   damaged[damaged.length - 1] = (damaged.at(-1) ?? 0) ^ 1;
-  assertMatch(await fixture.refuses(damaged), /peer-connection-3: closed, /);
+  assertMatch(await fixture.refuses(damaged), /peer-connection-3\b.*checksum/);
   assertEquals(fixture.received, []);
 });
 
@@ -139,7 +132,7 @@ testOnLoopback(
   async () => {
     await using fixture = new Fixture();
     const bytes = new Uint8Array([...peerFrame(), ...peerFrame({ to: 9 }), ...peerFrame()]);
-    assertMatch(await fixture.refuses(bytes), /message for node 9/);
+    golden("wrong-recipient-mid-stream", await fixture.refuses(bytes));
     assertEquals(fixture.received.length, 1);
   },
 );
@@ -150,7 +143,7 @@ testOnLoopback("PeerListener closes a connection that says nothing for five seco
   await pause(20);
   fixture.nowMs = 5_001;
   assertEquals(await countToEnd(client), 0);
-  assertEquals(fixture.said, ["peer-connection-1: closed, silent for 5 s"]);
+  golden("idle", fixture.said);
 });
 
 Deno.test("who does not show the uid of the cluster is answered only where he speaks from", () => {

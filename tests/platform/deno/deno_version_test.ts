@@ -7,10 +7,14 @@ import {
   untestedDenoWarning,
 } from "../../../src/platform/deno/deno_version.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/deno_version.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("a Deno on which nodes fail is refused by its number, and later ones are not", () => {
   for (const version of ["1.46.3", "2.7.14", "2.9.4", "2.9.4+1a2b3c4"]) {
-    assertThrows(() => requireDenoVersion(version), DenoVersionError, `Deno ${version} `);
+    assertThrows(() => requireDenoVersion(version), DenoVersionError, version);
   }
   for (const version of ["2.9.5", "2.9.10", "2.10.0", "3.0.0-rc.1"]) requireDenoVersion(version);
 });
@@ -28,10 +32,8 @@ testOnProcesses(
     }.processIo()));`;
     const { code, stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", "--quiet", program] })
       .output();
-    assertEquals(
-      [code, new TextDecoder().decode(stderr)],
-      [70, "outdatedDeno\ndrafty: Deno 2.5.7 is too old: drafty needs 2.9.5 or later; upgrade Deno\n"],
-    );
+    assertEquals(code, 70);
+    golden("too-old", new TextDecoder().decode(stderr));
   },
 );
 

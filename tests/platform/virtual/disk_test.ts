@@ -8,6 +8,10 @@ import {
 } from "../../../src/platform/virtual/disk.ts";
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { seededRandom } from "../../storage/log_fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/disk.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function makeDisk(
   faults: Partial<DiskFaults> = {},
@@ -108,7 +112,7 @@ Deno.test("SimDisk keeps all that was written when only the process is killed", 
   file.append(ones(900));
   disk.killProcess();
   assertEquals(disk.read("d/f"), ones(900));
-  assertThrows(() => file.append(ones(1)), FileSystemError, "the process has ended");
+  golden("append-after-crash", assertThrows(() => file.append(ones(1)), FileSystemError).message);
   const next = disk.lock("d");
   lock.close();
   assertThrows(() => disk.lock("d"), FileSystemError, "", "a lock of an earlier life frees nothing");
@@ -125,8 +129,8 @@ Deno.test("SimDisk reads a file in pieces, also when its name is gone, and not a
   assertEquals([file.sizeBytes, file.read(10, into), into[0], into[7]], [100, 8, 10, 17]);
   assertEquals([file.read(96, into), file.read(100, into)], [4, 0]);
   disk.killProcess();
-  assertThrows(() => file.read(0, into), FileSystemError, "the process has ended");
-  assertThrows(() => disk.openRead("d/f"), FileSystemError, "No such file");
+  golden("read-after-kill", assertThrows(() => file.read(0, into), FileSystemError).message);
+  assertEquals(assertThrows(() => disk.openRead("d/f"), FileSystemError).code, "notFound");
 });
 
 Deno.test("SimDisk gives each file an identity, which a copy does not have", () => {

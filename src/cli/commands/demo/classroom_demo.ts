@@ -7,6 +7,7 @@
  * @module
  */
 import { RpcClient } from "../../../client/mod.ts";
+import type { LogRecord } from "../../../platform/deno/log_formats.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import { shownOn } from "../../terminal/word_wrap.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -21,7 +22,7 @@ const PAUSE_MS = 2_500;
 
 export async function runClassroomDemo(io: CliIo): Promise<number> {
   const lesson = new Lesson(io);
-  const onLine = (line: string) => lesson.hear(line);
+  const onLine = (line: string, record: LogRecord) => lesson.hear(line, record);
   return await inLocalCluster(
     "drafty-classroom-",
     NODE_COUNT,
@@ -33,19 +34,19 @@ export async function runClassroomDemo(io: CliIo): Promise<number> {
 class Lesson {
   readonly #io: CliIo;
   #isOver = false;
-  #waiting: { readonly pattern: RegExp; readonly resolve: (match: RegExpExecArray) => void } | undefined;
+  #onRecord: ((record: LogRecord) => void) | undefined;
 
   constructor(io: CliIo) {
     this.#io = io;
   }
 
   /** Takes a line of a node's log. The line begins with its time. */
-  hear(line: string): void {
-    const sentence = line.replace(/^\S+ /, "");
-    if (this.#isOver || /^node \d+ (hears from node|drafty .* starts)/.test(sentence)) return;
-    this.#io.out(shownOn(this.#io, `  ${sentence}`));
-    const match = this.#waiting?.pattern.exec(sentence);
-    if (match != null) this.#waiting?.resolve(match);
+  hear(line: string, record: LogRecord): void {
+    // The sender has already logged each message between nodes.
+    const isDuplicate = record.received !== undefined && record.peer !== undefined;
+    if (this.#isOver || isDuplicate || record.event === "starting") return;
+    this.#io.out(shownOn(this.#io, `  ${line.replace(/^\S+ /, "")}`));
+    this.#onRecord?.(record);
   }
 
   async tell(cluster: LocalCluster): Promise<number> {
@@ -67,7 +68,11 @@ class Lesson {
     await pause(PAUSE_MS);
 
     this.#chapter(`Node ${first} comes back. Does it lead again? What is it missing?`);
-    await this.#heard(new RegExp(`^node ${first} tells node \\d+: Thanks!`), () => cluster.start(first));
+    await this.#waitForRecord(
+      `node ${first} to accept entries`,
+      ({ node, sent, success }) => node === first && sent === "AppendEntriesResponse" && success === true,
+      () => cluster.start(first),
+    );
     await pause(PAUSE_MS);
     this.#isOver = true;
 
@@ -81,17 +86,29 @@ class Lesson {
 
   /** Runs `begin`, and resolves to the next leader. */
   async #electedAfter(begin: () => unknown): Promise<number> {
-    return Number((await this.#heard(/^node (\d+) goes from candidate to leader/, begin))[1]);
+    const isElected = ({ event, to }: LogRecord) => event === "role" && to === "leader";
+    return Number((await this.#waitForRecord("a leader", isElected, begin)).node);
   }
 
-  #heard(pattern: RegExp, begin: () => unknown): Promise<RegExpExecArray> {
-    const { promise, resolve, reject } = Promise.withResolvers<RegExpExecArray>();
+  #waitForRecord(
+    description: string,
+    matches: (record: LogRecord) => boolean,
+    begin: () => unknown,
+  ): Promise<LogRecord> {
+    const { promise, resolve, reject } = Promise.withResolvers<LogRecord>();
     const timer = setTimeout(
       () =>
-        reject(new CommandError("demoFailed", `not so after ${PATIENCE_MS / 1_000} s: ${pattern.source}`)),
+        reject(
+          new CommandError(
+            "demoFailed",
+            `timed out after ${PATIENCE_MS / 1_000} s waiting for ${description}`,
+          ),
+        ),
       PATIENCE_MS,
     );
-    this.#waiting = { pattern, resolve };
+    this.#onRecord = (record) => {
+      if (matches(record)) resolve(record);
+    };
     begin();
     return promise.finally(() => clearTimeout(timer));
   }

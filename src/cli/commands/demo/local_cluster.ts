@@ -5,6 +5,7 @@
  */
 import type { ServerAddress } from "../../../client/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../../config/mod.ts";
+import { formatLogRecord, type LogRecord, parseLogLine } from "../../../platform/deno/log_formats.ts";
 import { freePorts } from "../../../platform/deno/net/free_ports.ts";
 import { linesOf } from "../../terminal/lines.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
@@ -33,7 +34,7 @@ export interface LocalClusterOptions {
   /** Further tables for `cluster.toml`, such as `[tls]`. */
   readonly tables?: string;
   /** Called with each line that a node logs. */
-  readonly onLine?: (line: string) => void;
+  readonly onLine?: (line: string, record: LogRecord) => void;
 }
 
 export class LocalCluster {
@@ -58,8 +59,7 @@ export class LocalCluster {
     Deno.writeTextFileSync(configPath, text);
     this.config = parseClusterConfig(text, configPath);
     this.#nodes = new Map(this.config.nodes.map((address) => {
-      // A person reads it, though it comes through a pipe.
-      const form = ["--log", "text"];
+      const form = ["--log", "json"];
       const args = ["--node", `${address.id}`, "--config", configPath, "--data", `${folder}/data`, ...form];
       return [address.id, new NodeProcess(address, commandOf(args), onLine)];
     }));
@@ -99,14 +99,14 @@ export class LocalCluster {
 class NodeProcess implements LocalNode {
   readonly address: NodeAddress;
   readonly #command: CommandLine;
-  readonly #onLine: (line: string) => void;
+  readonly #onLine: (line: string, record: LogRecord) => void;
   #child: Deno.ChildProcess | undefined;
   #log: string[] = [];
 
   constructor(
     address: NodeAddress,
     command: CommandLine,
-    onLine: (line: string) => void,
+    onLine: (line: string, record: LogRecord) => void,
   ) {
     this.address = address;
     this.#command = command;
@@ -158,9 +158,11 @@ class NodeProcess implements LocalNode {
   }
 
   async #keepLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> {
-    for await (const line of linesOf(stream)) {
+    for await (const json of linesOf(stream)) {
+      const record = parseLogLine(json);
+      const line = formatLogRecord(record);
       this.#log = [...this.#log, line].slice(-KEPT_LOG_LINES);
-      this.#onLine(line);
+      this.#onLine(line, record);
     }
   }
 }

@@ -41,6 +41,7 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
   log(
     `node ${node} drafty ${VERSION} starts (process ${Deno.pid}): cluster "${config.clusterId}" (${config.source}), ` +
       `data ${dataDirectory}`,
+    { level: "info", fields: { event: "starting" } },
   );
   signals.onDebuggerClosed = () =>
     log(`node ${node} has closed the debugger that Deno opens on SIGUSR1; for a fuller log, send SIGUSR2`);
@@ -56,7 +57,10 @@ export async function runNode(given: Arguments, signals: StopSignals): Promise<n
     const end = error && endOfError(error);
     log(
       `node ${node} ends: ${end?.message ?? reason}`,
-      end && { level: "error", fields: { code: end.code, exit_code: end.exitCode } },
+      {
+        level: end ? "error" : "info",
+        fields: { event: "stopped", code: end?.code, exit_code: end?.exitCode },
+      },
     );
     return end?.exitCode ?? EXIT_CODES.done;
   } finally {

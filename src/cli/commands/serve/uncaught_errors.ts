@@ -32,7 +32,7 @@ export function endOnUncaughtErrors(node: number, log: LineLog): Disposable {
 function lastWordsOf(node: number, error: unknown, { format }: LineLog): string {
   const stack = withoutTokens(error instanceof Error ? error.stack ?? "" : "");
   const sentence = withoutTokens(`node ${node} ends: ${endOfError(error).message}`);
-  const fields = { code: "internal", exit_code: EXIT_CODES.internal, stack };
+  const fields = { event: "stopped", code: "internal", exit_code: EXIT_CODES.internal, stack };
   const line = logLine(format, sentence, { level: "error", fields });
   return format === "text" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
 }

@@ -64,6 +64,7 @@ function button(label, title, text, path, fields) {
   return h("button", {
     type: "button",
     class: "quiet",
+    "data-action": path,
     onclick: () => question({ title, text, label, path, fields }),
   }, label);
 }

@@ -43,6 +43,7 @@ export class TlsDoor implements NodeCertificate {
       (why) =>
         options.tell(`goes on with the certificate that it had, as it cannot use the new files: ${why}`, {
           level: "warn",
+          fields: { event: "certificate_reload_failed" },
         }),
     );
     this.#timers = [
@@ -93,7 +94,10 @@ export class TlsDoor implements NodeCertificate {
   /** Uses the files anew. Wrong ones change nothing: one of them may have been replaced, and the other not yet. */
   #renew(): void {
     this.#identity.renew(this.#read());
-    this.#options.tell(`uses its new certificate, which ends on ${dateOf(this.endsMs)}`);
+    this.#options.tell(`uses its new certificate, which ends on ${dateOf(this.endsMs)}`, {
+      level: "info",
+      fields: { event: "certificate_reloaded" },
+    });
     for (const changed of this.#listeners) changed();
   }
 

@@ -18,6 +18,11 @@ import {
   takeSnapshot,
 } from "../../../storage/log_fixture.ts";
 import { checkLostSegment } from "../../../storage/lost_segment.ts";
+import { redact } from "../../../node/redact.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/deno_file_system.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const fileSystem = new DenoFileSystem();
 
@@ -184,7 +189,7 @@ test("a segment that is a symbolic link is refused, not followed", (temp) => {
   open(path).storage.close();
   Deno.renameSync(`${path}/${segmentName(1)}`, `${temp}/elsewhere`);
   Deno.symlinkSync(`${temp}/elsewhere`, `${path}/${segmentName(1)}`);
-  assertThrows(() => open(path), StorageError, "is not a file but a symbolic link");
+  golden("symlinked-segment", redact(assertThrows(() => open(path), StorageError).message, { temp }));
 }, lackingPosix);
 
 test("files are made with mode 0600 and directories with 0700", (temp) => {
@@ -218,14 +223,13 @@ test("a directory with mode 0755 and a symbolic link to a directory are refused"
     () => open(`${temp}/open`),
     DataDirectoryError,
   );
-  assertMatch(error.message, /has mode 0755, .*chmod 700/);
+  assertMatch(error.message, /0755.*chmod 700/);
   assertEquals(fileSystem.list(`${temp}/open`), [], "nothing was made in it");
   Deno.mkdirSync(`${temp}/real`, { mode: 0o700 });
   Deno.symlinkSync(`${temp}/real`, `${temp}/link`);
-  assertThrows(
-    () => open(`${temp}/link`),
-    DataDirectoryError,
-    "symbolic link",
+  golden(
+    "symlinked-directory",
+    redact(assertThrows(() => open(`${temp}/link`), DataDirectoryError).message, { temp }),
   );
 }, lackingPosix);
 
@@ -243,7 +247,7 @@ test("every failure of the system is a FileSystemError with a code", (temp) => {
   assertEquals(fileSystem.kindOf(`${temp}/file`), "file");
   assertEquals(fileSystem.kindOf(temp), "directory");
   const error = assertThrows(() => fileSystem.read(`${temp}/nothing`), FileSystemError);
-  assertEquals(error.message, `read ${temp}/nothing: No such file or directory`);
+  golden("not-found", redact(error.message, { temp }));
 });
 
 test("a process that may open no more files lacks a descriptor, and not space", () => {
@@ -273,7 +277,7 @@ test("wherever descriptors run out while a segment or a snapshot is begun, the l
       takeSnapshot(storage, { ...NOTHING, log: [entry(1, 1, 2_000)] }, 1);
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
-      assertMatch(error.message, /Too many open files: raise the limit for open files/);
+      assertMatch(error.message, /Too many open files.*limit/);
     } finally {
       Deno.openSync = openSync;
     }
@@ -315,7 +319,7 @@ test("disk-full: a full device is told as such, and nothing is lost by it", (tem
     StorageBlockedError,
   );
   assertEquals(error.code, "noSpace");
-  assertMatch(error.message, /No space left on device: free some space/);
+  assertMatch(error.message, /No space left on device.*free/);
   isFull = false;
   storage.append(persist({ currentTerm: 1, votedFor: 1 }));
   storage.close();
@@ -347,16 +351,18 @@ test("a link in the place of the lock file is refused, and what it leads to stay
   Deno.mkdirSync(`${temp}/1`, { mode: 0o700 });
   Deno.writeTextFileSync(`${temp}/letter`, "dear");
   Deno.symlinkSync(`${temp}/letter`, `${temp}/1/lock`);
-  assertThrows(() => open(`${temp}/1`), DataDirectoryError, "lock is not a file but a symbolic link");
+  golden(
+    "symlinked-lock",
+    redact(assertThrows(() => open(`${temp}/1`), DataDirectoryError).message, { temp }),
+  );
   assertEquals(Deno.readTextFileSync(`${temp}/letter`), "dear");
 });
 
 test("a link above the directory is followed, unless it leads nowhere", (temp) => {
   Deno.symlinkSync(`${temp}/volume`, `${temp}/data`);
-  assertThrows(
-    () => open(`${temp}/data/1`),
-    DataDirectoryError,
-    "leads to no directory: is its volume mounted?",
+  golden(
+    "dangling-symlink",
+    redact(assertThrows(() => open(`${temp}/data/1`), DataDirectoryError).message, { temp }),
   );
   Deno.mkdirSync(`${temp}/volume`);
   open(`${temp}/data/1`).storage.close();
@@ -364,8 +370,11 @@ test("a link above the directory is followed, unless it leads nowhere", (temp) =
 
 test("a loop of links and a name that is too long are faults of the path, and not of the disk", (temp) => {
   Deno.symlinkSync("loop", `${temp}/loop`);
-  for (const path of [`${temp}/loop/1`, `${temp}/${"n".repeat(300)}`]) {
-    assertThrows(() => open(path), DataDirectoryError, "check the path and the links in it");
+  for (const [name, path] of Object.entries({ loop: `${temp}/loop/1`, long: `${temp}/${"n".repeat(300)}` })) {
+    golden(
+      `path-${name}`,
+      redact(assertThrows(() => open(path), DataDirectoryError).message, { path, temp }),
+    );
   }
 });
 
@@ -424,7 +433,7 @@ test(
         () => open(`${temp}/1`),
         DataDirectoryError,
       );
-      assertMatch(error.message, new RegExp(`is in use \\(by process ${child.pid}\\)`));
+      assertMatch(error.message, new RegExp(`\\b${child.pid}\\b`));
       assertEquals(error.code, "directoryInUse");
       child.kill("SIGKILL");
       await child.status;

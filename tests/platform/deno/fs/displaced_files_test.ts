@@ -16,6 +16,11 @@ import {
   PagesState,
   persist,
 } from "../../../storage/log_fixture.ts";
+import { redact } from "../../../node/redact.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/displaced_files.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const mayUseFiles = (["read", "write"] as const).every((name) =>
   Deno.permissions.querySync({ name }).state === "granted"
@@ -66,18 +71,25 @@ for (const [what, happen] of Object.entries(MISHAPS)) {
   test(`a log takes no batch after ${what}`, (storage, path) => {
     const segment = `${path}/${segmentName(1)}`;
     happen(segment, path);
-    assertThrows(
-      () => storage.append(SECOND),
-      StorageBlockedError,
-      `${segment}: it was removed, moved or changed`,
+    golden(
+      "segment-displaced",
+      redact(assertThrows(() => storage.append(SECOND), StorageBlockedError).message, { segment, path }),
     );
   });
 }
 
 test("a directory that was moved takes no batch and no snapshot, until it is back", (storage, path) => {
   Deno.renameSync(path, `${path}.away`);
-  assertThrows(() => storage.append(SECOND), StorageBlockedError, "move it back");
-  assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 }), StorageBlockedError, "move it back");
+  golden(
+    "moved-append",
+    redact(assertThrows(() => storage.append(SECOND), StorageBlockedError).message, { path }),
+  );
+  golden(
+    "moved-snapshot",
+    redact(assertThrows(() => storage.beginSnapshot({ index: 1, term: 1 }), StorageBlockedError).message, {
+      path,
+    }),
+  );
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, SECOND);
   const { recall, lastIndex } = inspectDirectory(new DenoFileSystem(), path, new PagesState());
@@ -92,7 +104,10 @@ test(
     adoptDirectory(new DenoFileSystem(), path, IDENTITY);
     clock.timeMs += LOOK_EVERY_MS;
     const third = persist(undefined, entry(3, 1));
-    assertThrows(() => storage.append(third), StorageBlockedError, `${path}/lock: it was replaced`);
+    golden(
+      "lock-replaced",
+      redact(assertThrows(() => storage.append(third), StorageBlockedError).message, { path }),
+    );
   },
 );
 
@@ -129,9 +144,15 @@ for (const [what, begin] of Object.entries(NEW_FILES)) {
     (storage, path) => {
       const file = begin(storage);
       Deno.renameSync(path, `${path}.away`);
-      assertThrows(() => file.finish(), StorageBlockedError, "move it back");
+      golden(
+        "moved-finish",
+        redact(assertThrows(() => file.finish(), StorageBlockedError).message, { path }),
+      );
       file.abort();
-      assertThrows(() => begin(storage), StorageBlockedError, "move it back");
+      golden(
+        "moved-begin",
+        redact(assertThrows(() => begin(storage), StorageBlockedError).message, { path }),
+      );
       Deno.renameSync(`${path}.away`, path);
       begin(storage).finish();
       appendAndSync(storage, SECOND);
@@ -143,7 +164,10 @@ test("a segment that is due between two looks waits for its directory", (storage
   appendAndSync(storage, persist(undefined, entry(2, 1, 5_000)));
   const third = persist(undefined, entry(3, 1));
   Deno.renameSync(path, `${path}.away`);
-  assertThrows(() => storage.append(third), StorageBlockedError, "move it back");
+  golden(
+    "moved-rotation",
+    redact(assertThrows(() => storage.append(third), StorageBlockedError).message, { path }),
+  );
   Deno.renameSync(`${path}.away`, path);
   appendAndSync(storage, third);
 });
@@ -156,9 +180,12 @@ for (const [what, begin] of Object.entries(NEW_FILES)) {
     for (const { name } of Deno.readDirSync(`${path}.away`)) {
       Deno.copyFileSync(`${path}.away/${name}`, `${path}/${name}`);
     }
-    assertThrows(() => file.finish(), StorageBlockedError, `${path}/lock: it was replaced`);
+    golden("lock-replaced", redact(assertThrows(() => file.finish(), StorageBlockedError).message, { path }));
     file.abort();
-    assertThrows(() => begin(storage), StorageBlockedError, `${path}/lock: it was replaced`);
+    golden(
+      "lock-replaced",
+      redact(assertThrows(() => begin(storage), StorageBlockedError).message, { path }),
+    );
     assertEquals(new DenoFileSystem().list(path), ["lock", segmentName(1)]);
   });
 }

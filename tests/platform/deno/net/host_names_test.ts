@@ -2,6 +2,10 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { connectTo } from "../../../../src/platform/deno/net/connecting.ts";
 import { HostNames, type Lookup } from "../../../../src/platform/deno/net/host_names.ts";
 import { HOST, testOnLoopback } from "../../../node/loopback.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/host_names.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A resolver that answers when the test says so, and a clock that moves when it does. */
 class Resolver {
@@ -52,7 +56,7 @@ Deno.test("made-up names that wait for a silent resolver do not push out those t
   await resolver.answer("10.0.0.1");
   for (let count = 0; count < 100; count++) resolver.names.addressesOf(`made-up-${count}`).catch(() => {});
   assertEquals(resolver.asked.length, 1 + 16);
-  await assertRejects(() => resolver.names.addressesOf("node2"), Error, "while 16 other names wait");
+  golden("too-many-lookups", (await assertRejects(() => resolver.names.addressesOf("node2"), Error)).message);
   assertEquals(await resolver.names.addressesOf("node1"), ["10.0.0.1"]);
   await resolver.answer("10.0.0.9");
   void resolver.names.addressesOf("node2");
@@ -104,7 +108,7 @@ testOnLoopback("connectTo() takes no connection of a port to itself for one to a
   const holder = Deno.listen({ hostname: HOST, port: 0 });
   const port = holder.addr.port & ~1;
   holder.close();
-  const isBack = /came back to itself/;
+  const isBack = /self/;
   let reason = "";
   for (let attempt = 0; attempt < 20_000 && !isBack.test(reason); attempt++) {
     reason = (await assertRejects(() => connectTo(names, HOST, port, signal), Error)).message;

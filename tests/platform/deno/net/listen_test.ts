@@ -1,10 +1,15 @@
-import { assertEquals, assertInstanceOf, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import type { AcceptingPort } from "../../../../src/platform/deno/net/accepting_port.ts";
 import { closePorts, ListenError, listenOn, openPorts } from "../../../../src/platform/deno/net/listen.ts";
 import { LuidSource } from "../../../../src/node/luids.ts";
 import { portWarning, rangesOf } from "../../../../src/platform/deno/net/ephemeral_ports.ts";
 import { HOST, testOnLoopback, until } from "../../../node/loopback.ts";
+import { redact } from "../../../node/redact.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/listen.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 testOnLoopback("listenOn() names the field, the port and the fix when the port is in use", () => {
   using listener = Deno.listen({ hostname: HOST, port: 0 });
@@ -12,20 +17,14 @@ testOnLoopback("listenOn() names the field, the port and the fix when the port i
   const error = assertThrows(() => listenOn(HOST, port, "peer"));
   assertInstanceOf(error, ListenError);
   assertEquals(error.fault, "operator");
-  assertEquals(
-    error.message,
-    `peer_port ${port} on ${HOST} is in use: stop what listens there, or give this node another peer_port`,
-  );
+  golden("in-use", redact(error.message, { port }));
   return Promise.resolve();
 });
 
 testOnLoopback("listenOn() refuses an address that is not of this machine with one line", () => {
   const error = assertThrows(() => listenOn("192.0.2.1", 4_000, "client"));
   assertInstanceOf(error, ListenError);
-  assertMatch(
-    error.message,
-    /^client_port 4000 on 192\.0\.2\.1 cannot be opened: this machine does not have .*say where to listen$/,
-  );
+  golden("foreign-address", error.message);
   assertEquals(error.message.includes("\n"), false);
   return Promise.resolve();
 });
@@ -57,14 +56,14 @@ testOnLoopback("openPorts() tells if others cannot find the node where its name 
   const { address, lookup } = named("127.0.1.1");
   closePorts(await openPorts(address, (sentence) => told.push(sentence), lookup));
   assertEquals(told.length, 1);
-  assertMatch(told.join(), /^listens at 127\.0\.1\.1 only, for that is what node1 is here/);
+  golden("loopback-only", told.join());
 });
 
 testOnLoopback("openPorts() refuses a name without an address, and says where one can be given", async () => {
   const { address } = named();
   const lookup = () => Promise.reject(new Error("ENOTFOUND"));
   const error = await assertRejects(() => openPorts(address, () => {}, lookup), ListenError);
-  assertMatch(error.message, /^the name node1 of this node has no address here \(ENOTFOUND\): add it to/);
+  golden("unknown-host", error.message);
 });
 
 testOnLoopback(
@@ -73,7 +72,10 @@ testOnLoopback(
     const [peerPort = 0, clientPort = 0] = freePorts(HOST, 2);
     using _taken = Deno.listen({ hostname: HOST, port: clientPort });
     const address = { host: HOST, peerPort, clientPort };
-    await assertRejects(() => openPorts(address, () => {}), ListenError, "is in use");
+    golden(
+      "client-port-in-use",
+      redact((await assertRejects(() => openPorts(address, () => {}), ListenError)).message, { clientPort }),
+    );
     listenOn(HOST, peerPort, "peer").close();
   },
 );
@@ -85,7 +87,7 @@ testOnLoopback("openPorts() waits for a port that only a connection holds, and s
   const [clientPort = 0] = freePorts(HOST, 1);
   const peerPort = holder.localAddr.port;
   const told: string[] = [];
-  const isOfHolder = (sentence: string) => sentence.startsWith("waits");
+  const isOfHolder = (sentence: string) => sentence.includes(`peer_port ${peerPort}`);
   const opening = openPorts({ host: HOST, peerPort, clientPort }, (sentence) => told.push(sentence));
   await until(() => told.some(isOfHolder), "it is told");
   // Who closes first keeps the port for a minute: that must be the other side.
@@ -94,20 +96,14 @@ testOnLoopback("openPorts() waits for a port that only a connection holds, and s
   holder.close();
   closePorts(await opening);
   assertEquals(told.filter(isOfHolder).length, 1);
-  assertMatch(
-    told.find(isOfHolder) ?? "",
-    new RegExp(`^waits for peer_port ${peerPort} on 127\\.0\\.0\\.1: nobody listens there`),
-  );
+  golden("waiting-for-port", redact(told.find(isOfHolder) ?? "", { peerPort }));
 });
 
 Deno.test("portWarning() names ports that the system may give to others, unless they are reserved", () => {
   const outgoing = { given: [32_768, 60_999], reserved: rangesOf("40001,50000-50010\n") } as const;
   assertEquals(portWarning({ peerPort: 8_001, clientPort: 9_001 }, outgoing), undefined);
   assertEquals(portWarning({ peerPort: 40_001, clientPort: 50_010 }, outgoing), undefined);
-  assertMatch(
-    portWarning({ peerPort: 40_002, clientPort: 9_001 }, outgoing) ?? "",
-    /^port 40002 is among .* \(32768 to 60999\).*Choose ports below 32768/,
-  );
+  golden("ephemeral-port", portWarning({ peerPort: 40_002, clientPort: 9_001 }, outgoing) ?? "");
   assertEquals(rangesOf("\n"), []);
 });
 
@@ -134,6 +130,6 @@ testOnLoopback("openPorts() leaves nothing open if no port can be made of its li
   const makePort = () => {
     throw new ListenError("this Deno cannot accept connections with TLS");
   };
-  await assertRejects(() => openPorts(address, () => {}, lookup, makePort), ListenError, "with TLS");
+  await assertRejects(() => openPorts(address, () => {}, lookup, makePort), ListenError, "TLS");
   listenOn(HOST, address.peerPort, "peer").close();
 });

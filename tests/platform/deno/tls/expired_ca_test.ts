@@ -1,5 +1,5 @@
 /** Deno's TLS does not look at the dates of an authority. */
-import { assert, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertRejects } from "@std/assert";
 import { issue, makeAuthority } from "../../../../src/cli/commands/security/certificate_authority.ts";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
 import type { ByteStream } from "../../../../src/node/platform.ts";
@@ -7,6 +7,11 @@ import { TlsIdentity } from "../../../../src/platform/deno/tls/tls.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
 import { HOST, testOnLoopback, told, until } from "../../../node/loopback.ts";
 import { CLUSTER, credentials } from "../certificates.ts";
+import { redact } from "../../../node/redact.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/expired_ca.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const DAY_MS = 86_400_000;
 
@@ -38,14 +43,14 @@ async function meet(daysLeft: number) {
 
 testOnLoopback("nodes refuse a certificate whose authority has ended", async () => {
   await using meeting = await meet(-1);
-  for (const { proof } of meeting.streams) assertMatch(proof?.problem ?? "", /authority .* ended on /);
+  for (const { proof } of meeting.streams) golden("peer", redact(proof?.problem ?? ""));
 });
 
 testOnLoopback("a client refuses a certificate whose authority has ended", async () => {
   await using meeting = await meet(-1);
   const tls = { ca: meeting.own.credentials.ca };
   const connect = () => tlsPlatform(tls).connect(meeting.server, new AbortController().signal);
-  await assertRejects(connect, Error, "the authority of its certificate has ended");
+  golden("client", redact((await assertRejects(connect, Error)).message));
 });
 
 testOnLoopback("an open connection ends with the authority", async () => {

@@ -1,11 +1,19 @@
 /** What the other side of a TLS connection can make the runtime keep, beneath all that a node counts. */
-import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
+import { assertEquals, assertLess, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
 import { testOnProcesses } from "../../../chaos/registration.ts";
 import { HOST, testOnLoopback, told, writeAll } from "../../../node/loopback.ts";
 import { CLUSTER, HOME, identityOf } from "../certificates.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/tls_read_limit.golden" with { type: "text" };
+import { redact } from "../../../node/redact.ts";
+
+const golden = goldenFile(import.meta, expected);
+
+/** How far a flood gets beyond the limit depends on the size of the reads. */
+const SENT = { sent: /\b(?!131072)\d{6,}/g };
 
 const identity = await identityOf({ cluster: CLUSTER, node: 1 });
 const [CLIENT_HELLO, SERVER_HELLO] = [1, 2];
@@ -35,7 +43,7 @@ testOnLoopback("a port ends a handshake that Deno has stopped to work on, and sa
   const count = await flood(await Deno.connect({ hostname: HOST, port: listener.addr.port }), CLIENT_HELLO);
   await told((done) => port.close(done));
   assertLess(count, MOST_WRITES);
-  assertMatch(said.join("\n"), /bytes of TLS without any data/);
+  golden("server", redact(said.join("\n"), SENT));
 });
 
 const { signal } = new AbortController();
@@ -50,7 +58,7 @@ for (const [who, connect] of Object.entries(CALLERS)) {
   testOnLoopback(`${who} ends such a handshake with whoever answers at an address`, async () => {
     using listener = Deno.listen({ hostname: HOST, port: 0 });
     const flooding = listener.accept().then((connection) => flood(connection, SERVER_HELLO));
-    await assertRejects(() => connect(listener.addr.port), Error, "bytes of TLS without any data");
+    golden("client", redact((await assertRejects(() => connect(listener.addr.port), Error)).message, SENT));
     assertLess(await flooding, MOST_WRITES);
   });
 }

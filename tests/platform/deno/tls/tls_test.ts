@@ -31,6 +31,11 @@ import {
 import { run } from "../../../http/kv_clients.ts";
 import { processProblem, testOnProcesses } from "../../../chaos/registration.ts";
 import { voteRequestFrame } from "../../../packraft/peer_packets.ts";
+import { redact } from "../../../node/redact.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import expected from "./testdata/tls.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const TLS = { clusterId: CLUSTER, tls: { ca: "", optional: false } };
 const BOTH = { clusterId: CLUSTER, tls: { ca: "", optional: true } };
@@ -113,42 +118,40 @@ testOnLoopback(
     assertEquals(await meeting.send(second), { there: "", here: "" });
     assertEquals(meeting.received, [2]);
     const { there, here } = await meeting.send(second, 3);
-    assertMatch(there, /speaks for node 3, and its certificate is that of node 2/);
-    assertMatch(here, /node 1 refuses this connection: it speaks for node 3/);
+    golden("wrong-sender", redact(`${there}\n${here}`));
     assertEquals(meeting.received, [2]);
   },
 );
 
-const STRANGERS: readonly (readonly [string, CertifiedName, Wish, RegExp])[] = [
+const STRANGERS: readonly (readonly [string, CertifiedName, Wish, string])[] = [
   [
     "another authority's certificate",
     nodeNamed(2),
     { authority: FOREIGN },
-    /not from an authority that is trusted/,
+    "untrusted-ca",
   ],
-  ["a certificate that has ended", nodeNamed(2), { fromDay: -5 }, /its certificate ended on /],
-  ["a certificate that is not valid yet", nodeNamed(2), { fromDay: 5 }, /its certificate begins on .*clock/],
+  ["a certificate that has ended", nodeNamed(2), { fromDay: -5 }, "expired"],
+  ["a certificate that is not valid yet", nodeNamed(2), { fromDay: 5 }, "not-yet-valid"],
   [
     "a client's certificate",
     { cluster: CLUSTER, client: "web" },
     {},
-    /that of client "web" of cluster "home"/,
+    "client-certificate",
   ],
   [
     "another cluster's certificate",
     nodeNamed(2, "away"),
     {},
-    /that of node 2 of cluster "away", and a node of/,
+    "wrong-cluster",
   ],
 ];
 
-for (const [what, name, wish, reason] of STRANGERS) {
+for (const [what, name, wish, section] of STRANGERS) {
   testOnLoopback(`over TLS ${what} is refused, and both sides are told why`, async () => {
     await using meeting = new Meeting();
     meeting.listen(await identityOf(nodeNamed(1)));
     const { there, here } = await meeting.send(await identityOf(name, wish));
-    assertMatch(there, reason);
-    assertMatch(here, reason);
+    golden(`inbound-${section}`, redact(`${there}\n${here}`));
     assertEquals(meeting.received, []);
   });
 
@@ -157,12 +160,7 @@ for (const [what, name, wish, reason] of STRANGERS) {
     meeting.listen(await identityOf(name.node === undefined ? name : { ...name, node: 1 }, wish));
     meeting.said.push("(the other side need not know)");
     const { here } = await meeting.send(await identityOf(nodeNamed(2)));
-    assertMatch(
-      here,
-      name.client === undefined
-        ? new RegExp(reason.source.replace("node 2", "node 1"))
-        : /certificate of a client/,
-    );
+    golden(`outbound-${section}`, redact(here));
     assertEquals(meeting.received, []);
   });
 }
@@ -173,8 +171,7 @@ testOnLoopback(
     await using meeting = new Meeting();
     meeting.listen(await identityOf(nodeNamed(1)));
     const { there, here } = await meeting.send(new TlsIdentity(credentials(await serverOnly(nodeNamed(2)))));
-    assertMatch(there, /from a trusted authority, but .* for both servers and clients/);
-    assertMatch(here, /from a trusted authority, but .* for both servers and clients/);
+    golden("server-only-certificate", redact(`${there}\n${here}`));
     assertEquals(meeting.received, []);
   },
 );
@@ -184,15 +181,14 @@ testOnLoopback("over TLS nothing is sent to another node than the one that is me
   meeting.listen(await identityOf(nodeNamed(3)));
   meeting.said.push("(the other side need not know)");
   const { here } = await meeting.send(await identityOf(nodeNamed(2)));
-  assertMatch(here, /refused: its certificate is that of node 3, and node 1 is expected/);
+  golden("wrong-recipient", redact(here));
 });
 
 testOnLoopback("a node with TLS refuses who comes without, and both sides are told why", async () => {
   await using meeting = new Meeting();
   meeting.listen(await identityOf(nodeNamed(1)));
   const { there, here } = await meeting.send(undefined);
-  assertMatch(there, /refused 127.0.0.1: it does not use TLS, which this cluster demands/);
-  assertMatch(here, /node 1 refuses this connection: it does not use TLS/);
+  golden("plaintext-sender", redact(`${there}\n${here}`));
 });
 
 testOnLoopback("while a cluster changes over to TLS, a node takes messages with it and without", async () => {
@@ -201,15 +197,15 @@ testOnLoopback("while a cluster changes over to TLS, a node takes messages with 
   assertEquals((await meeting.send(undefined)).there, "");
   assertEquals((await meeting.send(await identityOf(nodeNamed(3)), 3)).there, "");
   assertEquals(meeting.received, [2, 3]);
-  assertMatch((await meeting.send(await identityOf(nodeNamed(3)), 2)).there, /speaks for node 2/);
+  golden("optional-wrong-sender", redact((await meeting.send(await identityOf(nodeNamed(3)), 2)).there));
 });
 
 testOnLoopback("a node without TLS refuses who comes with it, and both sides are told why", async () => {
   await using meeting = new Meeting(NO_TLS);
   meeting.listen(undefined);
   const { there, here } = await meeting.send(await identityOf(nodeNamed(2)));
-  assertMatch(there, /not packraft \(got .*TLS/);
-  assertMatch(here, /TLS handshake; does it use TLS/);
+  golden("plaintext-listener", redact(there, { bytes: /16 03( [0-9a-f]{2})+/g }));
+  assertMatch(here, /TLS handshake/);
 });
 
 testOnLoopback("a certificate can be replaced, and an authority too, while others trust both", async () => {
@@ -220,7 +216,7 @@ testOnLoopback("a certificate can be replaced, and an authority too, while other
   const renewed = await certified(nodeNamed(1), { authority: FOREIGN });
   identity.renew(credentials(renewed));
   meeting.said.push("(the other side need not know)");
-  assertMatch((await meeting.send(second)).here, /not from an authority/);
+  golden("outbound-untrusted-ca", redact((await meeting.send(second)).here));
   second.renew({ ...second.credentials, ca: second.credentials.ca + FOREIGN.cert });
   assertEquals((await meeting.send(second)).here, "");
   assertEquals(meeting.received, [2]);
