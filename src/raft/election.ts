@@ -10,6 +10,7 @@ import type {
   RequestVoteRequest,
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
+import { formatRoleReason } from "./role_reasons.ts";
 import { memberOf } from "./membership/configurations.ts";
 import { isRemoved, maybeAskIfRemoved, maybeBelieveRemoved, maybeTellRemoved } from "./membership/removal.ts";
 import { maybeEndLife } from "./rejoin/incarnations.ts";
@@ -26,7 +27,7 @@ export function maybeStartElection(state: ServerState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
   if (!mayStand(state)) return giveUpLeader(state);
   if (hasBacklog(state)) return letOthersStand(state);
-  standForElection(state, "election timeout");
+  standForElection(state, formatRoleReason("electionTimeout"));
 }
 
 /** Whether a whole election timeout was not enough to apply what its leader has committed. */
@@ -208,9 +209,9 @@ function maybeWin(state: ServerState): void {
   if (state.role.name !== "preCandidate" && state.role.name !== "candidate") return;
   const votes = state.rules.votesOf(state.role.granted.filter((node) => state.isCounted(node)));
   if (votes < state.quorum) return;
-  const count = `${votes} of ${state.voters.length} votes`;
-  if (state.role.name === "preCandidate") becomeCandidate(state, `${count} likely`);
-  else becomeLeader(state, count);
+  const tally = [votes, state.voters.length];
+  if (state.role.name === "preCandidate") becomeCandidate(state, formatRoleReason("preVoteWon", ...tally));
+  else becomeLeader(state, formatRoleReason("elected", ...tally));
 }
 
 function refusalOfPreVote(state: ServerState, request: PreVoteRequest): VoteRefusal {

@@ -14,6 +14,7 @@
  *
  * @module
  */
+import { formatRoleReason } from "./role_reasons.ts";
 import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
 import {
   handlePreVoteRequest,
@@ -401,7 +402,7 @@ export class RaftServer {
     }
     const isFromLeader = message.type === "AppendEntriesRequest" || message.type === "InstallSnapshotRequest";
     const leader = isFromLeader ? from : 0;
-    becomeFollower(state, message.term, leader, `node ${from} is in term ${message.term}`);
+    becomeFollower(state, message.term, leader, formatRoleReason("higherTerm", from, message.term));
   }
 
   #dispatch(from: NodeId, message: PeerMessage): void {

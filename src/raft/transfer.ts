@@ -8,6 +8,7 @@
  * @module
  */
 import type { LeadershipRequest, TimeoutNowRequest } from "../../packraft/mod.ts";
+import { formatRoleReason } from "./role_reasons.ts";
 import { memberOf } from "./membership/configurations.ts";
 import { isHeard } from "./replication/followers.ts";
 import { notMember } from "./membership/membership.ts";
@@ -139,7 +140,7 @@ export function handleTimeoutNow(state: ServerState, from: NodeId, request: Time
     const reason = isFromLeader ? "may not stand" : "that term is over, or its leader is another";
     return state.outbox.tellIgnored(from, request.type, reason);
   }
-  becomeCandidate(state, `node ${from} hands over`, true);
+  becomeCandidate(state, formatRoleReason("transfer", from), true);
 }
 
 /** Steps down at once, for good, and lets the best successor stand without waiting for a timeout. */

@@ -370,10 +370,10 @@ export class Machine {
     } else if (fate === "hopeless" || isContradicted) {
       this.#condition = "refused";
       const reason = isContradicted ? cause.message : "too few of the others remember what it has forgotten";
-      this.#world.tell(this.id, 9, () => `refuses to go on: ${reason}`);
+      this.#world.tell(this.id, 9, () => `refuses to go on: ${reason}`, cause);
     } else {
       const reason = cause instanceof Error ? cause.message : "it was stopped";
-      this.#world.tell(this.id, 10, () => `ends while it is ${when}: ${reason}`);
+      this.#world.tell(this.id, 10, () => `ends while it is ${when}: ${reason}`, cause);
     }
   }
 

@@ -37,6 +37,6 @@ export interface MachineWorld {
     times: { readonly askedMs: number; readonly departMs: number },
   ): void;
   /** Something happened that a reader of the trace wants to know. */
-  tell(node: NodeId, kind: number, text: () => string): void;
+  tell(node: NodeId, kind: number, text: () => string, error?: unknown): void;
   onEvent(node: NodeId, event: ReplicaEvent): void;
 }

@@ -361,6 +361,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       departMs,
       () => `node ${from} to node ${to}: ${sentenceOfPeerMessage(message)}`,
       "message",
+      { from, message },
     );
   }
 
@@ -413,6 +414,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       this.queue.nowMs,
       () => `${client} to node ${node}: ${sentenceOfRequest(request)}`,
       kindOfRequest(request),
+      { request },
     );
   }
 
@@ -429,6 +431,7 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
       () =>
         `node ${node} to ${client}: ${sentenceOfResponse(response)} (asked to ${sentenceOfRequest(request)})`,
       kindOfRequest(request),
+      { request, response },
     );
     if ("sequence" in request) {
       for (const [place, index] of writtenAt(response).entries()) {
@@ -438,15 +441,15 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.checker.reads.onAnswer(node, request, response, times);
   }
 
-  readonly tell = (node: NodeId, kind: number, text: () => string): void => {
+  readonly tell = (node: NodeId, kind: number, text: () => string, error?: unknown): void => {
     this.trace.mix(this.queue.nowMs, node, 77, kind);
-    this.trace.say(this.queue.nowMs, () => `node ${node} ${text()}`, "life");
+    this.trace.say(this.queue.nowMs, () => `node ${node} ${text()}`, "life", { error });
   };
 
   onEvent(node: NodeId, event: ReplicaEvent): void {
     this.trace.mix(this.queue.nowMs, node, 55, event.kind.length);
     const kind = KIND_OF_EVENT[event.kind] ?? "note";
-    this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind);
+    this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind, { event });
     this.#ambush.onEvent(node, event);
   }
 }

@@ -15,6 +15,10 @@ import {
   type StoreQuestions,
 } from "../../packraft/mod.ts";
 import { AccessPolicy, ANYBODY, bearerTokenIn, type Grant, OWN_PROCESS } from "../../src/auth/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/access_policy.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -170,10 +174,7 @@ Deno.test("who is limited to scopes reaches all keys there, by every way, and no
   for (const request of outside) {
     assertEquals(policy.refusalOf(SHOP, request, KEY_VALUE_STORE)?.code, "forbidden", Deno.inspect(request));
   }
-  assertEquals(
-    policy.refusalOf(SHOP, { type: "DataRequest", mode: "leader" })?.message,
-    'shop may only use plain keys that begin with "shop/", the keys under ["orders"] in the database db',
-  );
+  golden("out-of-scope", String(policy.refusalOf(SHOP, { type: "DataRequest", mode: "leader" })?.message));
 });
 
 Deno.test("a token for the tuples of one name is not for those of a longer name that begins with the same bytes", () => {
@@ -266,5 +267,5 @@ Deno.test("a refusal fits into a response, however many scopes a token has", () 
     answeredUpTo: 0,
     command: new Uint8Array(),
   });
-  assertEquals(refusal?.message, "many may only use the keys that the token file names for it");
+  golden("many-scopes", String(refusal?.message));
 });

@@ -2,6 +2,10 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { parseTokenFile, tokenText } from "../../src/auth/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
 import { encodeTupleKey } from "../../src/encodings/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/token_file.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const HASH = "ab".repeat(32);
 
@@ -38,43 +42,24 @@ Deno.test("a token file says the same after writing as before", () => {
 Deno.test("a wrong token file is refused with the place, and without what may be a token", () => {
   const token = (rest: string) => `[[tokens]]\nname = "a"\n${rest}\n`;
   const messageOf = (text: string) => assertThrows(() => parseTokenFile(text, "t"), ConfigError).message;
-  assertEquals(
-    messageOf(token('role = "root"')),
-    't:3: tokens[1].role = "root" is not known; give "read" or "write" or "admin"',
-  );
-  assertEquals(
-    messageOf(token('role = "read"\nsha256 = "drafty_secret"')),
-    't:4: tokens[1].sha256 = "…" is no SHA-256; give the 64 hex digits of the token\'s hash',
-  );
-  assertEquals(
-    messageOf(token('role = "read"') + token('role = "write"')),
-    't:5: tokens[2].name = "a" is used by two tokens with different rights; use the same role and scopes, or another name',
-  );
-  assertEquals(
-    messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')),
-    't:4: tokens[1].scopes[1].prefix = ["a"] is no text, which plain keys begin with; give "users/"',
-  );
-  assertEquals(
-    messageOf(token('role = "read"\nscopes = [{ space = "db", prefix = "a" }]')),
-    't:4: tokens[1].scopes[1].prefix = "a" is no list of text, numbers and booleans, as the keys of a database are; ' +
-      'give ["users"]',
-  );
-  assertEquals(
-    messageOf(token('role = "admin"\nscopes = [{}]')).replace(/= .* limits/, "= … limits"),
-    "t:4: tokens[1].scopes = … limits an admin, who may do everything; leave it out, or give another role",
-  );
+  golden("unknown-role", messageOf(token('role = "root"')));
+  golden("invalid-hash", messageOf(token('role = "read"\nsha256 = "drafty_secret"')));
+  golden("duplicate-name", messageOf(token('role = "read"') + token('role = "write"')));
+  golden("list-prefix", messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')));
+  golden("string-prefix", messageOf(token('role = "read"\nscopes = [{ space = "db", prefix = "a" }]')));
+  golden("scoped-admin", messageOf(token('role = "admin"\nscopes = [{}]')));
 });
 
 Deno.test("a file that says places for scopes limits its tokens as before", () => {
   const head = '[[tokens]]\nname = "shop"\nrole = "write"\n';
   const [older, newer] = ['places = [{ prefix = "shop/" }]\n', 'scopes = [{ prefix = "shop/" }]\n'];
   assertEquals(parseTokenFile(head + older, "t"), parseTokenFile(head + newer, "t"));
-  assertThrows(() => parseTokenFile(head + older + newer, "t"), Error, "give only one of them");
+  golden("scopes-and-alias", assertThrows(() => parseTokenFile(head + older + newer, "t"), Error).message);
 });
 
 Deno.test("a token without a role is refused with the roles that there are", () => {
   const reading = () => parseTokenFile('[[tokens]]\nname = "shop"\n', "t");
-  assertThrows(reading, ConfigError, 'tokens[1].role is missing; give "read" or "write" or "admin"');
+  golden("missing-role", assertThrows(reading, ConfigError).message);
 });
 
 Deno.test("a token file that is cut off anywhere allows no more than the whole one", () => {

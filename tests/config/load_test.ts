@@ -1,4 +1,4 @@
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import {
   ConfigError,
   DEFAULT_CLUSTER_TOML,
@@ -6,6 +6,10 @@ import {
   loadClusterConfig,
   nodeAddress,
 } from "../../src/config/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/load.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const isAllowed = (await Deno.permissions.query({ name: "read" })).state === "granted" &&
   (await Deno.permissions.query({ name: "write" })).state === "granted";
@@ -61,7 +65,7 @@ Deno.test("nodeAddress() names the ids that there are", () => {
   const config = defaultClusterConfig();
   assertEquals(nodeAddress(config, 2).clientPort, 9002);
   const error = assertThrows(() => nodeAddress(config, 9), ConfigError);
-  assertEquals(error.message, "the built-in cluster.toml: there is no node 9; its nodes are 1, 2, 3");
+  golden("unknown-node", error.message);
 });
 
 Deno.test({
@@ -75,16 +79,10 @@ Deno.test({
   ignore: !isAllowed,
   fn() {
     const bytes = new TextEncoder().encode(DEFAULT_CLUSTER_TOML);
-    assertEquals(
-      errorOf(new Uint8Array([0xef, 0xbb, 0xbf, ...bytes])),
-      "f:1: starts with a byte order mark; save it as UTF-8 without one",
-    );
-    assertEquals(errorOf("# a\n#\0"), "f:2: holds a NUL byte, so it is no text; save it as UTF-8");
-    assertEquals(errorOf(new Uint8Array([0x23, 0xff])), "f: is not UTF-8 text; save it as UTF-8");
-    assertEquals(
-      errorOf(new Uint8Array(10 * 1024 * 1024).fill(0x23)),
-      "f: is over 262144 B long, so it is no cluster.toml; give the path of one",
-    );
+    golden("byte-order-mark", errorOf(new Uint8Array([0xef, 0xbb, 0xbf, ...bytes])));
+    golden("nul-byte", errorOf("# a\n#\0"));
+    golden("invalid-utf8", errorOf(new Uint8Array([0x23, 0xff])));
+    golden("too-large", errorOf(new Uint8Array(10 * 1024 * 1024).fill(0x23)));
   },
 });
 
@@ -95,14 +93,12 @@ Deno.test({
     const directory = Deno.makeTempDirSync();
     try {
       const missing = assertThrows(() => loadClusterConfig(`${directory}/none.toml`), ConfigError);
-      assertEquals(
-        [missing.message, missing.code],
-        [`${directory}/none.toml: no such file`, "noConfiguration"],
-      );
+      assertEquals(missing.code, "noConfiguration");
+      golden("missing-file", missing.message.replace(directory, "DIR"));
       const error = assertThrows(() => loadClusterConfig(directory), ConfigError);
-      assertEquals(error.message, `${directory}: is a directory; give the path of a file`);
+      golden("directory", error.message.replace(directory, "DIR"));
       const under = assertThrows(() => loadClusterConfig("/dev/null/x"), ConfigError);
-      assertStringIncludes(under.message, "/dev/null/x: cannot be read: ");
+      golden("unreadable", under.message.replace(/not a directory.*/i, "ENOTDIR"));
     } finally {
       Deno.removeSync(directory);
     }
@@ -116,7 +112,8 @@ Deno.test({
     withFile("", (path) => {
       Deno.removeSync(path);
       Deno.symlinkSync(`${path}.gone`, path);
-      assertThrows(() => loadClusterConfig(path), ConfigError, "is a link to a file that is not there");
+      const error = assertThrows(() => loadClusterConfig(path), ConfigError);
+      golden("dangling-symlink", error.message.replaceAll(path, "f"));
     });
   },
 });

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
+import { assertEquals, assertLessOrEqual, assertNotEquals } from "@std/assert";
 import { serialize } from "node:v8";
 import fc from "../../tools/fast_check.ts";
 import { encodeV8, formatV8AsJson, previewV8 } from "../../src/encodings/mod.ts";
@@ -37,7 +37,9 @@ Deno.test("other values have a preview but no JSON form", () => {
     ]);
   }
   for (const [name, value] of Object.entries(storedValues())) {
-    assert(!previewV8(encodeV8(value), 1e6).includes("no preview"), name);
+    const encoded = encodeV8(value);
+    const fallback = previewV8(new Uint8Array(encoded.length), 1e6);
+    assertNotEquals(previewV8(encoded, 1e6), fallback, name);
   }
 });
 

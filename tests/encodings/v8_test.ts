@@ -6,6 +6,10 @@ import { Buffer } from "node:buffer";
 import { Deserializer, Serializer } from "node:v8";
 import { decodeV8, encodeV8 } from "../../src/encodings/mod.ts";
 import { storedValues } from "./v8_values.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/v8.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function byV8(value: unknown): Uint8Array<ArrayBuffer> {
   const serializer = new Serializer();
@@ -37,7 +41,7 @@ Deno.test("versions 13 to 16 are read, and no others", () => {
   const text = (version: number) => Uint8Array.of(0xff, version, 0x22, 1, 0x78);
   assertEquals([13, 14, 15, 16].map((version) => decodeV8(text(version))), ["x", "x", "x", "x"]);
   for (const version of [12, 17]) {
-    assertThrows(() => decodeV8(text(version)), TypeError, `its version is ${version}, not 13 to 16`);
+    golden(`version-${version}`, assertThrows(() => decodeV8(text(version)), TypeError).message);
   }
   // Before version 14 a view had no flags.
   assertEquals(decodeV8(Uint8Array.fromHex("ff0d4203010203564201025f")), Uint8Array.of(2, 3));
@@ -131,11 +135,11 @@ Deno.test("a class that names itself, or iterates in its own way, is written as 
 Deno.test("what is nested as deeply as it may be can be read", () => {
   const nested = (depth: number): unknown => depth === 0 ? 0 : new Map([[0, nested(depth - 1)]]);
   assert(decodeV8(encodeV8(nested(1_000))) instanceof Map);
-  assertThrows(() => encodeV8(nested(1_001)), TypeError, "max 1000 levels");
+  golden("too-deep", assertThrows(() => encodeV8(nested(1_001)), TypeError).message);
 });
 
 Deno.test("an object of Deno is named as such, and not as damage", () => {
-  assertThrows(() => decodeV8(Uint8Array.of(0xff, 15, 0x5c)), TypeError, "only Deno.openKv can read it");
+  golden("host-object", assertThrows(() => decodeV8(Uint8Array.of(0xff, 15, 0x5c)), TypeError).message);
 });
 
 Deno.test("a value in a Buffer is read as from other bytes", () => {

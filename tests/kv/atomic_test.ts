@@ -17,6 +17,10 @@ import { bytes } from "./commands.ts";
 import { answersIn, atomic, commandOf, mutation, questionOf, range, resultIn } from "./store_commands.ts";
 import { outcomeOf } from "../../src/sim/checkers/store_checker.ts";
 import { type Outcome, rangeOf, StoreModel, toldOf } from "../../src/sim/checkers/store_model.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/atomic.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 const SPACES = ["", "a", "b"];
 
@@ -381,10 +385,7 @@ Deno.test("textOfCommand() says what a command does, and nothing of what is none
   const text = (command: Uint8Array) => textOfCommand(command, (key) => new TextDecoder().decode(key));
   const checks = [{ key: bytes("a"), version: 0 }, { key: bytes("b"), version: 7 }];
   const mutations = [mutation("set", "a", "1"), mutation("deleteRange", "c", "", { before: bytes("d") })];
-  assertEquals(
-    text(atomic(mutations, { space: "shop", checks })),
-    'in database "shop": if there is no a and b is as of entry 7: set a = 1; delete all keys from c before d',
-  );
-  assertEquals(text(commandOf("endLease", { lease: 5 })), "end lease 5");
+  golden("transaction", String(text(atomic(mutations, { space: "shop", checks }))));
+  golden("revoke-lease", String(text(commandOf("endLease", { lease: 5 }))));
   assertEquals([text(Uint8Array.of(0, 99)), text(Uint8Array.of(0, 2, 1))], [undefined, undefined]);
 });

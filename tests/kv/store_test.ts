@@ -4,6 +4,10 @@ import { decodeMembership, encodeMembership, type Entry, type Member } from "../
 import { Store } from "../../src/kv/mod.ts";
 import type { Command } from "../../src/kv/mod.ts";
 import { bytes, entryOf, put, remove, toldOf } from "./commands.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/store.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 function storeOf(...commands: Command[]): Store {
   const store = new Store();
@@ -64,11 +68,7 @@ Deno.test("apply() of bytes that are no command does nothing and does not throw 
 
 Deno.test("apply() refuses an entry out of order: the caller has lost its place", () => {
   const store = storeOf(put(1, 1, "a", "x"));
-  assertThrows(
-    () => store.apply(entryOf(3, put(1, 2, "a", "y"))),
-    RangeError,
-    "entry 3 applied after entry 1",
-  );
+  golden("index-gap", assertThrows(() => store.apply(entryOf(3, put(1, 2, "a", "y"))), RangeError).message);
   assertThrows(() => store.apply(entryOf(1, put(1, 2, "a", "y"))), RangeError);
 });
 

@@ -15,6 +15,10 @@ import {
 } from "../../packraft/mod.ts";
 import { ANY_PACKET } from "./arbitraries.ts";
 import { append } from "./peer_packets.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/append_packet.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function entry(index: number, data = new Uint8Array(3)): Entry {
   return { index, term: 1, kind: "command", data };
@@ -73,7 +77,7 @@ Deno.test("appendPacket() holds each frame to the limit, not the buffer, however
       () => appendPacket(writer, withLast(MAX_FRAME_BYTES - overhead + 1)),
       PackraftError,
     );
-    assertEquals(error.message, `entries: data: ${MAX_FRAME_BYTES + 1} B or more exceed ${MAX_FRAME_BYTES}`);
+    golden("entry-too-large", error.message);
     assertEquals(writer.length, 1 + 2 * MAX_FRAME_BYTES);
     writer.zeros(1);
   }
@@ -83,7 +87,7 @@ Deno.test("appendPacket() respects the limit of its writer where that is lower",
   const frame = encodePacket(append([entry(1)]));
   const writer = new ByteWriter(1, frame.length * 2 - 1);
   appendPacket(writer, append([entry(1)]));
-  assertThrows(() => appendPacket(writer, append([entry(1)])), PackraftError, "or more exceed");
+  golden("writer-full", assertThrows(() => appendPacket(writer, append([entry(1)])), PackraftError).message);
   assertEquals(writer.finish(), frame);
 });
 
@@ -122,7 +126,7 @@ Deno.test("ByteWriter.giveBack() refuses memory in use, and keeps none that a bu
   const taken = writer.take();
   writer.giveBack(taken);
   writer.u8(2);
-  assertThrows(() => writer.giveBack(taken), Error, "given back before");
+  golden("released-twice", assertThrows(() => writer.giveBack(taken), Error).message);
   writer.zeros(3_000_000);
   const large = writer.take();
   writer.giveBack(large);

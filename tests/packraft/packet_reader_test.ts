@@ -20,6 +20,10 @@ import {
 } from "../../packraft/mod.ts";
 import { framed } from "./framed.ts";
 import { append, PEER_ENVELOPE } from "./peer_packets.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/packet_reader.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const PING: Packet = {
   family: "request",
@@ -31,13 +35,14 @@ const PING_FRAME = encodePacket(PING);
 function assertRefused(
   bytes: Uint8Array,
   code: PackraftErrorCode,
-  message: string,
+  name: string,
   options?: PacketReaderOptions,
 ): void {
   const reader = new PacketReader(options);
   reader.push(bytes);
   const error = assertThrows(() => reader.next(), PackraftError);
-  assertEquals({ code: error.code, message: error.message }, { code, message });
+  assertEquals(error.code, code);
+  golden(name, error.message);
 }
 
 /** The ping's frame with some of its header changed, and its checksum not. */
@@ -81,27 +86,27 @@ Deno.test("every message has a number of its own, in the range of its family", (
 
 Deno.test("another protocol is recognised, and named where its first bytes are known", () => {
   const bytesOf = (text: string) => new TextEncoder().encode(text);
-  assertRefused(bytesOf("GET / HTTP/1.1\r\n"), "badMagic", "not packraft (got 47 45 54 20; HTTP?)");
-  assertRefused(bytesOf("HTTP/1.1 400 Bad Request"), "badMagic", "not packraft (got 48 54 54 50; HTTP?)");
-  assertRefused(Uint8Array.of(0x16, 3, 1, 0, 0xa5), "badMagic", "not packraft (got 16 03 01 00; TLS?)");
-  assertRefused(bytesOf("SSH-2.0"), "badMagic", "not packraft (got 53 53 48 2d)");
-  assertRefused(bytesOf("x"), "badMagic", "not packraft (got 78)");
-  assertRefused(bytesOf("pkrg"), "badMagic", "not packraft (got 70 6b 72 67)");
+  assertRefused(bytesOf("GET / HTTP/1.1\r\n"), "badMagic", "http-request");
+  assertRefused(bytesOf("HTTP/1.1 400 Bad Request"), "badMagic", "http-response");
+  assertRefused(Uint8Array.of(0x16, 3, 1, 0, 0xa5), "badMagic", "tls");
+  assertRefused(bytesOf("SSH-2.0"), "badMagic", "ssh");
+  assertRefused(bytesOf("x"), "badMagic", "one-byte");
+  assertRefused(bytesOf("pkrg"), "badMagic", "wrong-magic");
 });
 
 Deno.test("each fault of a header is refused as soon as the header is there, with the value and the limit", () => {
   const header = (changes: Readonly<Record<number, number>>) => pingWith(changes).subarray(0, 16);
-  assertRefused(header({ 4: 9 }).subarray(0, 5), "unsupportedVersion", "version 9, supported 1..1");
-  assertRefused(header({ 4: 0 }), "unsupportedVersion", "version 0, supported 1..1");
-  assertRefused(header({ 5: 0x3f }), "unknownType", "message type 0x3f is not known");
-  assertRefused(header({ 6: 0x80 }), "unknownFlags", "flags 0x8000 are not known");
-  assertRefused(header({ 11: 0 }), "badFrameLength", "frame length 0: a body has at least 1 B");
+  assertRefused(header({ 4: 9 }).subarray(0, 5), "unsupportedVersion", "version-9");
+  assertRefused(header({ 4: 0 }), "unsupportedVersion", "version-0");
+  assertRefused(header({ 5: 0x3f }), "unknownType", "unknown-type");
+  assertRefused(header({ 6: 0x80 }), "unknownFlags", "unknown-flags");
+  assertRefused(header({ 11: 0 }), "badFrameLength", "empty-body");
   assertRefused(
     header({ 8: 0xff, 9: 0xff, 10: 0xff, 11: 0xff }),
     "badFrameLength",
-    "frame 4294967311 B exceeds 4194304",
+    "huge-frame",
   );
-  assertRefused(PING_FRAME, "badFrameLength", "frame 19 B exceeds 18", { maxFrameBytes: 18 });
+  assertRefused(PING_FRAME, "badFrameLength", "custom-frame-limit", { maxFrameBytes: 18 });
 });
 
 Deno.test("a fault of a header is found however the header is cut", () => {
@@ -116,71 +121,64 @@ Deno.test("a fault of a header is found however the header is cut", () => {
 });
 
 Deno.test("a message of a family that is not accepted here is refused by its header alone", () => {
-  const message = "PingRequest is not accepted here: only peer messages are";
-  assertRefused(PING_FRAME.subarray(0, 16), "unknownType", message, { families: ["peer"] });
+  assertRefused(PING_FRAME.subarray(0, 16), "unknownType", "wrong-family", { families: ["peer"] });
   const reader = new PacketReader({ families: ["request"] });
   reader.push(PING_FRAME);
   assertEquals(reader.next(), PING);
 });
 
 Deno.test("a fault of a body says which field, what and how much", () => {
-  assertRefused(pingWith({ 18: 0 }), "badChecksum", checksumMessage(pingWith({ 18: 0 })));
-  assertRefused(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "PingRequest is followed by 2 B");
-  assertRefused(framed(0x40, Uint8Array.of(5, 65)), "truncated", "transactionId: 5 B wanted, 1 B left");
-  assertRefused(framed(0x42, Uint8Array.of(0, 0)), "limitExceeded", "key: byte string of 0 B is under 1");
+  assertRefused(pingWith({ 18: 0 }), "badChecksum", "checksum");
+  assertRefused(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "trailing-bytes");
+  assertRefused(framed(0x40, Uint8Array.of(5, 65)), "truncated", "truncated-field");
+  assertRefused(framed(0x42, Uint8Array.of(0, 0)), "limitExceeded", "empty-key");
   assertRefused(
     framed(0x42, Uint8Array.of(0, 0x97, 16)),
     "limitExceeded",
-    "key: byte string of 2071 B exceeds 2070",
+    "long-key",
   );
   assertRefused(
     framed(0x40, Uint8Array.of(65)),
     "limitExceeded",
-    "transactionId: text of 65 B exceeds 64",
+    "long-text",
   );
   assertRefused(
     framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 9, 1, 1)),
     "limitExceeded",
-    "pairs: list of 9 does not fit into 2 B",
+    "long-list",
   );
   assertRefused(
     framed(0x83, Uint8Array.of(0, 0, 1, 1, 0, 1, 0, 0, 0)),
     "limitExceeded",
-    "pairs: key: byte string of 0 B is under 1",
+    "nested-field",
   );
   assertRefused(
     framed(0x84, Uint8Array.of(0, 0x80, 0)),
     "nonCanonicalVarint",
-    "index: varint of 2 B ends in a zero byte",
+    "non-canonical-varint",
   );
   assertRefused(
     framed(0x84, Uint8Array.of(0, 255, 255, 255, 255, 255, 255, 255, 16)),
     "integerOutOfRange",
-    "index: varint exceeds 9007199254740991",
+    "varint-overflow",
   );
   assertRefused(
     framed(0x86, Uint8Array.of(0, 1, 0, 0x80, 0x80, 4)),
     "integerOutOfRange",
-    "clientPort: 65536 exceeds 65535",
+    "port-overflow",
   );
   assertRefused(
     framed(0x40, Uint8Array.of(1, 0xff)),
     "invalidText",
-    "transactionId: text is not valid UTF-8",
+    "invalid-utf8",
   );
-  assertRefused(framed(0x85, Uint8Array.of(0, 1, 2)), "invalidValue", "found: bool is 2, not 0 or 1");
+  assertRefused(framed(0x85, Uint8Array.of(0, 1, 2)), "invalidValue", "invalid-bool");
   assertRefused(
     framed(0x80, Uint8Array.of(0, 1, 5, 0)),
     "invalidValue",
-    "role: tag 5 is not below 5 (follower, preCandidate, candidate, leader, rejoining)",
+    "invalid-enum",
   );
 });
-
-function checksumMessage(frame: Uint8Array): string {
-  const said = frame.slice(12, 16).toHex();
-  const right = framed(frame[5] ?? 0, frame.subarray(16)).slice(12, 16).toHex();
-  return `checksum is 0x${right}, the frame says 0x${said}`;
-}
 
 Deno.test("what is over a limit is not encoded either; what is at it goes both ways", () => {
   for (
@@ -254,8 +252,8 @@ Deno.test("PacketReader.end() says how much of the frame is there", () => {
     assertEquals(error.code, "truncated");
     return error.message;
   };
-  assertEquals(says(12), "incomplete frame: 12 of at least 16 B");
-  assertEquals(says(17), "incomplete frame: 17 of 19 B");
+  golden("incomplete-header", says(12));
+  golden("incomplete-body", says(17));
   const reader = new PacketReader();
   reader.end();
   reader.push(PING_FRAME);

@@ -19,6 +19,10 @@ import {
   varint,
   varintUpTo,
 } from "../../packraft/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/schema.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("no field is called `type`, which names the message", () => {
   for (const family of [PEER_MESSAGES, CLIENT_REQUESTS, CLIENT_RESPONSES]) {
@@ -33,8 +37,8 @@ interface Case {
   readonly name: string;
   readonly schema: Schema<unknown>;
   readonly accepted: readonly (readonly [value: unknown, hex: string])[];
-  readonly unwritable: readonly (readonly [value: unknown, code: PackraftErrorCode, message: string])[];
-  readonly unreadable: readonly (readonly [hex: string, code: PackraftErrorCode, message: string])[];
+  readonly unwritable: readonly (readonly [value: unknown, code: PackraftErrorCode])[];
+  readonly unreadable: readonly (readonly [hex: string, code: PackraftErrorCode])[];
 }
 
 const PAIR = record({ a: varint, b: list(record({ c: bool }), { max: 2 }) });
@@ -56,56 +60,56 @@ const CASES: readonly Case[] = [
       [2 ** 53 - 1, "ffffffffffffff0f"],
     ],
     unwritable: [
-      [2 ** 53, "integerOutOfRange", "9007199254740992 is not a whole number from 0 to 9007199254740991"],
-      [-1, "integerOutOfRange", "-1 is not a whole number from 0 to 9007199254740991"],
-      [0.5, "integerOutOfRange", "0.5 is not a whole number from 0 to 9007199254740991"],
+      [2 ** 53, "integerOutOfRange"],
+      [-1, "integerOutOfRange"],
+      [0.5, "integerOutOfRange"],
     ],
     unreadable: [
-      ["", "truncated", "1 B wanted, 0 B left"],
-      ["80", "truncated", "1 B wanted, 0 B left"],
-      ["8000", "nonCanonicalVarint", "varint of 2 B ends in a zero byte"],
-      ["ff00", "nonCanonicalVarint", "varint of 2 B ends in a zero byte"],
-      ["8080808080808000", "nonCanonicalVarint", "varint of 8 B ends in a zero byte"],
-      ["8080808080808010", "integerOutOfRange", "varint exceeds 9007199254740991"],
-      ["ffffffffffffffffff01", "integerOutOfRange", "varint exceeds 9007199254740991"],
-      ["808080808080808000", "integerOutOfRange", "varint exceeds 9007199254740991"],
+      ["", "truncated"],
+      ["80", "truncated"],
+      ["8000", "nonCanonicalVarint"],
+      ["ff00", "nonCanonicalVarint"],
+      ["8080808080808000", "nonCanonicalVarint"],
+      ["8080808080808010", "integerOutOfRange"],
+      ["ffffffffffffffffff01", "integerOutOfRange"],
+      ["808080808080808000", "integerOutOfRange"],
     ],
   },
   {
     name: "varintUpTo()",
     schema: varintUpTo(300) as Schema<unknown>,
     accepted: [[0, "00"], [300, "ac02"]],
-    unwritable: [[301, "integerOutOfRange", "301 exceeds 300"]],
-    unreadable: [["ad02", "integerOutOfRange", "301 exceeds 300"]],
+    unwritable: [[301, "integerOutOfRange"]],
+    unreadable: [["ad02", "integerOutOfRange"]],
   },
   {
     name: "bool",
     schema: bool as Schema<unknown>,
     accepted: [[false, "00"], [true, "01"]],
     unwritable: [],
-    unreadable: [["02", "invalidValue", "bool is 2, not 0 or 1"], ["", "truncated", "1 B wanted, 0 B left"]],
+    unreadable: [["02", "invalidValue"], ["", "truncated"]],
   },
   {
     name: "bytes()",
     schema: bytes({ min: 1, max: 3 }) as Schema<unknown>,
     accepted: [[new Uint8Array([7]), "0107"], [new Uint8Array([7, 8, 9]), "03070809"]],
     unwritable: [
-      [new Uint8Array(), "limitExceeded", "byte string of 0 B is under 1"],
-      [new Uint8Array(4), "limitExceeded", "byte string of 4 B exceeds 3"],
+      [new Uint8Array(), "limitExceeded"],
+      [new Uint8Array(4), "limitExceeded"],
     ],
     unreadable: [
-      ["00", "limitExceeded", "byte string of 0 B is under 1"],
-      ["0401020304", "limitExceeded", "byte string of 4 B exceeds 3"],
-      ["ffffffffffffff0f", "limitExceeded", "byte string of 9007199254740991 B exceeds 3"],
-      ["030102", "truncated", "3 B wanted, 2 B left"],
+      ["00", "limitExceeded"],
+      ["0401020304", "limitExceeded"],
+      ["ffffffffffffff0f", "limitExceeded"],
+      ["030102", "truncated"],
     ],
   },
   {
     name: "fixedBytes()",
     schema: fixedBytes(2) as Schema<unknown>,
     accepted: [[new Uint8Array([7, 8]), "0708"]],
-    unwritable: [[new Uint8Array(3), "invalidValue", "3 B where exactly 2 B are needed"]],
-    unreadable: [["07", "truncated", "2 B wanted, 1 B left"]],
+    unwritable: [[new Uint8Array(3), "invalidValue"]],
+    unreadable: [["07", "truncated"]],
   },
   {
     name: "text()",
@@ -120,17 +124,17 @@ const CASES: readonly Case[] = [
       ["\0", "0100"],
     ],
     unwritable: [
-      ["abcde", "limitExceeded", "text of 5 B exceeds 4"],
-      ["éée", "limitExceeded", "text of 5 B exceeds 4"],
-      ["\ud800", "invalidText", "text holds a lone surrogate"],
+      ["abcde", "limitExceeded"],
+      ["éée", "limitExceeded"],
+      ["\ud800", "invalidText"],
     ],
     unreadable: [
-      ["056162636465", "limitExceeded", "text of 5 B exceeds 4"],
-      ["01ff", "invalidText", "text is not valid UTF-8"],
-      ["02c080", "invalidText", "text is not valid UTF-8"],
-      ["03eda080", "invalidText", "text is not valid UTF-8"],
-      ["01c3", "invalidText", "text is not valid UTF-8"],
-      ["0361", "truncated", "3 B wanted, 1 B left"],
+      ["056162636465", "limitExceeded"],
+      ["01ff", "invalidText"],
+      ["02c080", "invalidText"],
+      ["03eda080", "invalidText"],
+      ["01c3", "invalidText"],
+      ["0361", "truncated"],
     ],
   },
   {
@@ -141,24 +145,24 @@ const CASES: readonly Case[] = [
       ["x".repeat(128), `8001${"78".repeat(128)}`],
       ["é".repeat(64), `8001${"c3a9".repeat(64)}`],
     ],
-    unwritable: [["x".repeat(201), "limitExceeded", "text of 201 B exceeds 200"]],
+    unwritable: [["x".repeat(201), "limitExceeded"]],
     unreadable: [],
   },
   {
     name: "oneOf()",
     schema: oneOf("red", "green") as Schema<unknown>,
     accepted: [["red", "00"], ["green", "01"]],
-    unwritable: [["blue", "invalidValue", '"blue" is none of red, green']],
-    unreadable: [["02", "invalidValue", "tag 2 is not below 2 (red, green)"]],
+    unwritable: [["blue", "invalidValue"]],
+    unreadable: [["02", "invalidValue"]],
   },
   {
     name: "list()",
     schema: list(fixedBytes(2), { max: 2 }) as Schema<unknown>,
     accepted: [[[], "00"], [[new Uint8Array([1, 2]), new Uint8Array([3, 4])], "0201020304"]],
-    unwritable: [[[1, 2, 3].map(() => new Uint8Array(2)), "limitExceeded", "list of 3 exceeds 2"]],
+    unwritable: [[[1, 2, 3].map(() => new Uint8Array(2)), "limitExceeded"]],
     unreadable: [
-      ["03010203040506", "limitExceeded", "list of 3 exceeds 2"],
-      ["02010203", "limitExceeded", "list of 2 does not fit into 3 B"],
+      ["03010203040506", "limitExceeded"],
+      ["02010203", "limitExceeded"],
     ],
   },
   {
@@ -166,9 +170,9 @@ const CASES: readonly Case[] = [
     schema: PAIR as Schema<unknown>,
     accepted: [[{ a: 300, b: [{ c: true }, { c: false }] }, "ac02020100"]],
     unwritable: [
-      [{ a: -1, b: [] }, "integerOutOfRange", "a: -1 is not a whole number from 0 to 9007199254740991"],
+      [{ a: -1, b: [] }, "integerOutOfRange"],
     ],
-    unreadable: [["000105", "invalidValue", "b: c: bool is 5, not 0 or 1"]],
+    unreadable: [["000105", "invalidValue"]],
   },
 ];
 
@@ -186,15 +190,16 @@ for (const { name, schema, accepted, unwritable, unreadable } of CASES) {
   });
 
   Deno.test(`${name} refuses what is not allowed, and says why`, () => {
-    for (const [value, code, message] of unwritable) {
-      const error = assertThrows(() => schema.write(new ByteWriter(), value), PackraftError);
-      assertEquals([error.code, error.message], [code, message]);
-    }
-    for (const [hex, code, message] of unreadable) {
-      const reader = new ByteReader(Uint8Array.fromHex(hex));
-      const error = assertThrows(() => schema.read(reader), PackraftError);
-      assertEquals([error.code, error.message], [code, message], hex);
-    }
+    const errors = [
+      ...unwritable.map(([value]) =>
+        assertThrows(() => schema.write(new ByteWriter(), value), PackraftError)
+      ),
+      ...unreadable.map(([hex]) =>
+        assertThrows(() => schema.read(new ByteReader(Uint8Array.fromHex(hex))), PackraftError)
+      ),
+    ];
+    assertEquals(errors.map(({ code }) => code), [...unwritable, ...unreadable].map(([, code]) => code));
+    golden(name, errors.map(({ message }) => message));
   });
 }
 
@@ -204,7 +209,8 @@ Deno.test("ByteWriter takes as many bytes as it may hold, and not one more", () 
   writer.varint(128);
   assertEquals(writer.length, 10);
   const error = assertThrows(() => writer.u8(0), PackraftError);
-  assertEquals([error.code, error.message], ["limitExceeded", "11 B or more exceed 10"]);
+  assertEquals(error.code, "limitExceeded");
+  golden("writer-full", error.message);
   writer.reset();
   writer.u32(1);
   assertEquals(writer.finish().toHex(), "00000001");

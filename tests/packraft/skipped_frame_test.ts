@@ -2,6 +2,10 @@
 import { assertEquals, assertLessOrEqual, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
 import { encodePacket, MAX_FRAME_BYTES, PacketReader, PackraftError } from "../../packraft/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/skipped_frame.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function frameOf(transactionId: string, keyBytes: number): Uint8Array<ArrayBuffer> {
   const message = { type: "GetRequest", key: new Uint8Array(keyBytes), mode: "leader" } as const;
@@ -49,5 +53,5 @@ Deno.test("such a frame is an error if it is damaged, cut off, or longer than th
 
 Deno.test("of such a frame that is cut off, the error says how much has come", () => {
   const frame = frameOf("1", 200);
-  assertThrows(() => read(frame.subarray(0, 150), 100), PackraftError, `150 of ${frame.length} B`);
+  golden("truncated", assertThrows(() => read(frame.subarray(0, 150), 100), PackraftError).message);
 });

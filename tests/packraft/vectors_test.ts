@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import {
   CLIENT_REQUESTS,
   CLIENT_RESPONSES,
@@ -12,6 +12,10 @@ import {
 import { decodeCommand, encodeCommand } from "../../src/kv/mod.ts";
 import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
 import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "./vectors.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/vectors.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ERROR_CODES = [
   "badMagic",
@@ -149,5 +153,5 @@ Deno.test("a command of a kind that is not defined is invalid, and says which", 
   bytes[kindAt] = 2;
   const error = assertThrows(() => decodeCommand(bytes), PackraftError);
   assertEquals(error.code, "invalidValue");
-  assertStringIncludes(error.message, "unknown kind 2");
+  golden("unknown-kind", error.message);
 });

@@ -25,6 +25,10 @@ import {
   toEach,
   voteRequest,
 } from "./messages.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/follower_reads.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 
@@ -322,7 +326,5 @@ Deno.test("why a read is refused is told", () => {
   server.readAny(70);
   const round = roundOf(server.take());
   const ready = server.receive(1, { ...answer(round, 0), confirmed: false });
-  assertEquals(eventsOf(ready, "ignored").map(({ reason }) => reason), [
-    "node 1 cannot tell how current a read is",
-  ]);
+  golden("read-index-unavailable", eventsOf(ready, "ignored").map(({ reason }) => reason));
 });

@@ -149,6 +149,13 @@ export function assertReady(actual: Ready, expected: Partial<Ready>): void {
   assertEquals<Ready>(actual, { ...emptyReady(), ...expected });
 }
 
+/** Asserts that the server did nothing but ignore one message, and returns the reason. */
+export function assertOnlyIgnored(ready: Ready, from: number, type: PeerMessage["type"]): string {
+  const reason = ready.events.find((event) => event.kind === "ignored")?.reason ?? "";
+  assertReady(ready, { events: [{ kind: "ignored", from, type, reason }] });
+  return reason;
+}
+
 export function emptyReady(): Ready {
   return {
     messages: [],

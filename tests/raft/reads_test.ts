@@ -9,7 +9,19 @@ import {
   settledLeaderOf,
   TestServer,
 } from "./harness.ts";
-import { appendRequest, appendResponse, assertReady, logOf, sentOf, toEach } from "./messages.ts";
+import {
+  appendRequest,
+  appendResponse,
+  assertOnlyIgnored,
+  assertReady,
+  logOf,
+  sentOf,
+  toEach,
+} from "./messages.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/reads.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const FIVE = [1, 2, 3, 4, 5];
@@ -145,14 +157,7 @@ Deno.test("thesis §6.4 an answer of another term, or to a round that was never 
     leader.receive(2, appendResponse({ term: 2, requestTerm: 1, matchIndex: 1, readRound: 1 })),
     {},
   );
-  assertReady(leader.receive(2, answerOf(9)), {
-    events: [{
-      kind: "ignored",
-      from: 2,
-      type: "AppendEntriesResponse",
-      reason: "answers a round that was never begun",
-    }],
-  });
+  golden("unknown-read-round", assertOnlyIgnored(leader.receive(2, answerOf(9)), 2, "AppendEntriesResponse"));
 });
 
 Deno.test("thesis §6.4 commands and entries under way carry the round too: a read costs no message of its own then", () => {

@@ -4,6 +4,10 @@ import type { WishedRole } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import { ELECTION_MAX_MS, membersOf, settledLeaderOf, TestServer } from "./harness.ts";
 import { appendRequest, eventsOf, sentOf } from "./messages.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/role_requests.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function wish(cluster: TestCluster, node: number, role: WishedRole): void {
   cluster.server(node).step({ kind: "newState", role });
@@ -65,18 +69,15 @@ Deno.test("who has the role already, or may not have it, says so and does nothin
     return eventsOf(ready, "wishRefused").map(({ reason }) => reason);
   };
   const leader = settledLeaderOf([1, 2, 3], 2, []);
-  assertEquals(refusalOf(leader, "leader"), ["it leads already"]);
+  golden("already-leader", refusalOf(leader, "leader"));
   const learner = new TestServer(3, [1, 2], { configuration: membersOf([1, 2], [3]) });
-  assertEquals(refusalOf(learner, "follower"), ["it follows already"]);
-  const noVoter = "only voters stand for election, and it is none";
-  assertEquals(refusalOf(learner, "candidate"), [noVoter]);
+  golden("already-follower", refusalOf(learner, "follower"));
+  golden("non-voter", refusalOf(learner, "candidate"));
   learner.receiveDurably(1, appendRequest({ term: 1 }));
-  assertEquals(refusalOf(learner, "leader"), [noVoter]);
+  golden("non-voter", refusalOf(learner, "leader"));
   const lost = new TestServer(1, [1, 2, 3], { recall: "lost" });
   lost.settle();
-  assertEquals(refusalOf(lost, "leader"), [
-    "it does not remember all that it promised, and takes no part yet",
-  ]);
+  golden("rejoining", refusalOf(lost, "leader"));
 });
 
 Deno.test("only the leader of that term hands over, and only to a voter that it hears", () => {
@@ -87,8 +88,8 @@ Deno.test("only the leader of that term hands over, and only to a voter that it 
     assertEquals(sentOf(ready, "TimeoutNowRequest"), []);
     return eventsOf(ready, "ignored").map(({ reason }) => reason);
   };
-  assertEquals(ignoredBy(leader, 2, term - 1), ["this node does not lead that term"]);
-  assertEquals(ignoredBy(leader, 4, term), ["node 4 is a learner, which cannot lead"]);
+  golden("not-leader", ignoredBy(leader, 2, term - 1));
+  golden("learner", ignoredBy(leader, 4, term));
   const follower = new TestServer(1, [1, 2, 3]);
-  assertEquals(ignoredBy(follower, 2, 1), ["this node does not lead that term"]);
+  golden("not-leader", ignoredBy(follower, 2, 1));
 });

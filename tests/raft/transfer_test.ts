@@ -1,6 +1,7 @@
 /** Handing over the leadership (src/raft/transfer.ts). */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
+import { formatRoleReason } from "../../src/raft/role_reasons.ts";
 import type { NodeId, Ready } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import {
@@ -26,6 +27,10 @@ import {
   voteRequest,
   voteResponse,
 } from "./messages.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/transfer.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const TIMEOUT_NOW: PeerMessage = { type: "TimeoutNowRequest", term: 2 };
@@ -108,7 +113,8 @@ Deno.test("after an election timeout it goes on, and says why it came to nothing
   leader.transfer(7, 3);
   leader.settle();
   const readies = passTime(leader, ELECTION_MAX_MS + HEARTBEAT_MS);
-  const reason = "node 3 was told to stand, and was not elected in time";
+  const reason = String(readies.flatMap(({ refused }) => refused)[0]?.detail);
+  golden("election-timeout", reason);
   assertEquals(readies.flatMap(({ refused }) => refused), [{
     token: 7,
     reason: "failedPrecondition",
@@ -134,7 +140,7 @@ Deno.test("if the successor did not catch up, that is the reason", () => {
     leader.wait(HEARTBEAT_MS);
     const [refused] = leader.settle().refused;
     if (refused !== undefined) {
-      assertEquals(refused.detail, "node 3 did not catch up in time");
+      golden("catch-up-timeout", String(refused.detail));
       return;
     }
   }
@@ -143,10 +149,10 @@ Deno.test("if the successor did not catch up, that is the reason", () => {
 
 Deno.test("a transfer to one that cannot lead is refused at once, with the reason", () => {
   const leader = settledLeader(VOTERS, [4]);
-  assertEquals(refusal(leader, 9), "badRequest: node 9 is not a member; the members are 1, 2, 3, 4");
-  assertEquals(refusal(leader, 4), "failedPrecondition: node 4 is a learner, which cannot lead");
+  golden("non-member", String(refusal(leader, 9)));
+  golden("learner", String(refusal(leader, 4)));
   passTime(leader, ELECTION_MAX_MS + HEARTBEAT_MS, [2]);
-  assertEquals(refusal(leader, 3), "failedPrecondition: node 3 has not been heard from lately");
+  golden("unreachable", String(refusal(leader, 3)));
   assertEquals(leader.view.role, "leader");
 });
 
@@ -157,7 +163,7 @@ Deno.test("a server that does not lead refuses; one alone has nobody to hand ove
   const alone = new TestServer(1, [1]);
   alone.wait(0);
   alone.settle();
-  assertEquals(refusal(alone, 0), "failedPrecondition: no other voter has been heard from");
+  golden("no-target", String(refusal(alone, 0)));
 });
 
 Deno.test("a transfer to the leader itself has come about already", () => {
@@ -201,14 +207,10 @@ Deno.test("who asks for the same transfer meanwhile is told with the others, and
   leader.transfer(8, 3);
   leader.transfer(9, 0);
   leader.transfer(10, 2);
-  assertEquals(leader.settle().refused, [
-    {
-      token: 10,
-      reason: "failedPrecondition",
-      code: "otherTransfer",
-      detail: "it is being handed over to node 3 already",
-    },
-  ]);
+  const { refused } = leader.settle();
+  const detail = String(refused[0]?.detail);
+  assertEquals(refused, [{ token: 10, reason: "failedPrecondition", code: "otherTransfer", detail }]);
+  golden("other-transfer", detail);
   leader.receiveDurably(3, voteRequest(3, 1, 2, true));
   const ready = leader.receiveDurably(3, appendRequest({ term: 3, prevLogIndex: 1, prevLogTerm: 2 }));
   assertEquals(ready.transferred, [7, 8, 9].map((token) => ({ token, leader: 3 })));
@@ -249,7 +251,7 @@ Deno.test("who is told to stand does so without asking first, and says that the 
   const ready = server.receive(1, TIMEOUT_NOW);
   assertEquals(eventsOf(ready, "role").map(({ to, reason }) => [to, reason]), [[
     "candidate",
-    "node 1 hands over",
+    formatRoleReason("transfer", 1),
   ]]);
   assertEquals(sentOf(ready, "RequestVoteRequest"), [], "its own vote is not durable yet");
   const requests = sentOf(server.settle(), "RequestVoteRequest");
@@ -291,16 +293,16 @@ Deno.test("a usual candidate is still refused while a leader is alive, and a Pre
 });
 
 Deno.test("who is told in a term that is over, or leads or stands itself, does not begin anew", () => {
-  const reason = "that term is over, or its leader is another";
   const server = follower();
   server.receiveDurably(2, appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1 }));
   const candidate = follower();
   candidate.receiveDurably(1, TIMEOUT_NOW);
   const before = candidate.view.currentTerm;
   for (const [one, from] of [[server, 1], [candidate, 1], [settledLeader(), 2]] as const) {
-    assertEquals(eventsOf(one.receiveDurably(from, TIMEOUT_NOW), "ignored").map((event) => event.reason), [
-      reason,
-    ]);
+    golden(
+      "not-from-leader",
+      eventsOf(one.receiveDurably(from, TIMEOUT_NOW), "ignored").map((event) => event.reason),
+    );
   }
   assertEquals([server.view.role, candidate.view.currentTerm], ["follower", before]);
 });
@@ -312,10 +314,9 @@ Deno.test("only the leader that a server follows can tell it to stand: another w
   });
   const reasons = (from: number) =>
     eventsOf(server.receiveDurably(from, TIMEOUT_NOW), "ignored").map(({ reason }) => reason);
-  const refusal = "that term is over, or its leader is another";
-  assertEquals(reasons(1), [refusal], "it knows of no leader yet");
+  golden("not-from-leader", reasons(1));
   server.receiveDurably(1, appendRequest({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
-  assertEquals(reasons(2), [refusal]);
+  golden("not-from-leader", reasons(2));
   assertEquals([server.view.role, server.view.leader, server.view.currentTerm], ["follower", 1, 2]);
   assertEquals(reasons(1), []);
   assertEquals(server.view.role, "candidate");

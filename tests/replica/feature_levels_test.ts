@@ -6,6 +6,10 @@ import { Replica } from "../../src/replica/mod.ts";
 import { appendRequest } from "../raft/messages.ts";
 import { forgetfulStorage } from "./memory_storage.ts";
 import { acknowledgement, passTime, raftOptionsOf, votesFor } from "./options.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/feature_levels.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** What its commands begin with is the level that they need. */
 const LEVELLED: StateMachine = {
@@ -63,17 +67,14 @@ Deno.test("a command above the cluster's level is refused, with the version that
   for (const vote of votesFor(1)) replica.receive(2, vote, { level: 0 });
   replica.flush();
   hear(0);
-  const refusal =
-    "failedPrecondition: not every member knows this command yet: start node 2 with levelled 0.2.0 or later";
-  assertEquals([submit(0), submit(1)], ["SubmitResponse", refusal]);
-  assertEquals(replica.status().warnings, [
-    "it refuses the new commands of levelled 0.2.0 until that version runs on node 2",
-  ]);
+  assertEquals(submit(0), "SubmitResponse");
+  golden("outdated-node-2", `${submit(1)}`);
+  golden("outdated-warning", replica.status().warnings ?? []);
   hear(1);
   passTime(replica, 200, 230);
   hear(1);
   assertEquals([submit(0), submit(1)], ["SubmitResponse", "SubmitResponse"]);
-  assertMatch(`${submit(2)}`, /^badRequest: levelOf\(\) of "levelled" gives 2 .* started with 1 in levels/);
+  golden("undeclared-level", `${submit(2)}`);
 });
 
 Deno.test("a command whose level all members know has only to wait until the leader has raised it", () => {
@@ -99,7 +100,7 @@ Deno.test("a member that knew the level and has gone silent is named as the one 
     passTime(replica, ms, ms + 10);
     replica.receive(2, acknowledgement(1, 1), { level: ms < 350 ? 0 : 1 });
   }
-  assertMatch(`${submit(1)}`, /^failedPrecondition: .* start node 3 with levelled 0.2.0 or later$/);
+  golden("outdated-node-3", `${submit(1)}`);
 });
 
 Deno.test("a leader that has another name for the level of its log logs no command of that level", () => {
@@ -159,7 +160,7 @@ for (
   Deno.test(`${leader} logs no command of a level that is not committed, and has the client ask again`, () => {
     const { replica, submit } = heirOf(levels);
     const { lastLogIndex } = replica.view();
-    assertMatch(`${submit(level)}`, /^busy: the feature level that this command needs is not committed yet/);
+    golden("level-uncommitted", `${submit(level)}`);
     assertEquals(replica.view().lastLogIndex, lastLogIndex);
   });
 }

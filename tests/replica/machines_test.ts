@@ -4,6 +4,10 @@ import type { ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
 import { OpaqueState } from "../../src/state_machine/mod.ts";
 import { answersTo } from "../../src/replica/requests/query_responses.ts";
 import { Fixture } from "./fixture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/machines.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const encoder = new TextEncoder();
 const PUT = Uint8Array.of(1, 107, 1, 118); // k = v
@@ -67,11 +71,7 @@ Deno.test("what the machine does not understand stays out of the log", () => {
     "notDone",
     "unknownCommand",
   ]);
-  assertEquals(
-    response.message,
-    `the leader's version of "key-value" does not understand a command of 3 B that begins with 0x00c801: ` +
-      "mend the command, or start all members with a version that has it",
-  );
+  golden("unknown-command", response.message);
   assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
 });
 
@@ -95,7 +95,7 @@ Deno.test("a question that the machine refuses is a bad request, in the machine'
   const response = fixture.ask("a", question(Uint8Array.of(0, 7)));
   assert(response?.type === "ErrorResponse");
   assertEquals([response.code, response.outcome], ["badRequest", "notDone"]);
-  assertEquals(response.message.startsWith("the question is neither a key"), true, response.message);
+  golden("invalid-query", response.message);
 });
 
 Deno.test("long answers that a machine has made at once are not kept: it is asked again when they can be sent", () => {

@@ -1,8 +1,12 @@
 /** What clients and operators are told of members, changes and transfers. */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { type ClientRequestOf, encodeMembership } from "../../packraft/mod.ts";
 import { Fixture } from "./fixture.ts";
 import { acknowledgement, appendRequest, configurationOf, votesFor } from "./options.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/members.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const FOURTH = { host: "host4", peerPort: 8004, clientPort: 9004 };
@@ -88,8 +92,8 @@ Deno.test("a change that makes no sense is a bad request, and nothing was done; 
     "badRequest notDone",
     "badRequest notDone",
   ]);
-  assertStringIncludes(textOf(fixture, "twice"), "node 2 is a member already, at host2:8002:9002");
-  assertStringIncludes(textOf(fixture, "unknown"), "node 9 is not a member; the members are 1, 2, 3");
+  golden("already-a-member", textOf(fixture, "twice"));
+  golden("non-member", textOf(fixture, "unknown"));
 });
 
 Deno.test("a change that has to wait is refused as busy, with a time to come again", () => {
@@ -98,7 +102,7 @@ Deno.test("a change that has to wait is refused as busy, with a time to come aga
   const answer = fixture.ask("second", deregister(3));
   assert(answer?.type === "ErrorResponse");
   assertEquals([answer.code, answer.outcome, answer.retryAfterMs > 0], ["busy", "notDone", true]);
-  assertEquals(answer.message, "the change of entry 2 is not committed yet");
+  golden("change-pending", answer.message);
 });
 
 Deno.test("a change whose entry another leader replaces has an unknown outcome", () => {
@@ -177,14 +181,14 @@ Deno.test("a transfer that fails is told with the reason: at once, or after an e
   const fixture = settled();
   fixture.ask("unknown", { type: "TransferRequest", to: 9 });
   assertEquals(fixture.outcome("unknown"), "badRequest notDone");
-  assertEquals(textOf(fixture, "unknown"), "node 9 is not a member; the members are 1, 2, 3");
+  golden("non-member", textOf(fixture, "unknown"));
   fixture.ask("go", { type: "TransferRequest", to: 2 });
   for (let i = 0; i < 12; i++) {
     fixture.wait(10);
     fixture.acknowledge(1);
   }
   assertEquals(fixture.outcome("go"), "failedPrecondition unknown", "node 2 may still be elected");
-  assertEquals(textOf(fixture, "go"), "node 2 was told to stand, and was not elected in time");
+  golden("transfer-timeout", textOf(fixture, "go"));
   fixture.put("write", 1);
   fixture.replica.flush();
   fixture.acknowledge(2);
@@ -215,7 +219,7 @@ Deno.test("handOver() ends when another leads, once", () => {
 Deno.test("handOver() says why it came to nothing", () => {
   const alone = new Fixture([1]);
   alone.wait(1);
-  assertEquals(handOver(alone).ended, ["no other voter has been heard from"]);
+  golden("no-transfer-target", String(handOver(alone).ended));
 
   const fixture = settled();
   const { ended } = handOver(fixture);
@@ -224,7 +228,7 @@ Deno.test("handOver() says why it came to nothing", () => {
     fixture.receive(3, acknowledgement(1, 1));
   }
   assertEquals(ended.length, 1);
-  assertStringIncludes(ended[0] ?? "", "in time");
+  golden("step-down-timeout", ended[0] ?? "");
 });
 
 Deno.test("a node that hands over and is elected again leads on, and its callers know", () => {
@@ -248,10 +252,7 @@ Deno.test("a node that hands over and is elected again leads on, and its callers
 
 Deno.test("an id that no node would listen to is not registered", () => {
   const answer = settled().ask("a", register(65_536));
-  assertEquals(
-    answer?.type === "ErrorResponse" && answer.message,
-    "65536 is not an id; give one up to 65535",
-  );
+  golden("id-too-large", String(answer?.type === "ErrorResponse" && answer.message));
 });
 
 Deno.test("a host that would write to terminals is not registered", () => {

@@ -4,12 +4,16 @@
  *
  * @module
  */
-import { assert, assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { INVARIANTS } from "../../src/sim/checkers/invariants.ts";
 import { EXHIBITS } from "../../src/sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../src/sim/mutants/mod.ts";
 import { scenario, type ScenarioResult } from "../../src/sim/dsl/scenario.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/scenarios.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 /** The scenarios of which every list of Raft's failures should have one. */
 const REQUIRED = [
@@ -106,7 +110,8 @@ Deno.test("expect() tells what was expected and what was seen", () => {
     c.expectSame("x", c.get("x"), "2");
   });
   const { failure } = runScenario(wrong, 1);
-  assertEquals([failure?.invariant, failure?.detail], ["expectation", 'x is "1", and should be "2"']);
+  assertEquals(failure?.invariant, "expectation");
+  golden("unexpected-value", String(failure?.detail));
 });
 
 Deno.test("elect() fails when the node cannot be elected", () => {
@@ -116,7 +121,7 @@ Deno.test("elect() fails when the node cannot be elected", () => {
   });
   const { failure } = runScenario(hopeless, 1);
   assertEquals(failure?.invariant, "expectation");
-  assertStringIncludes(failure?.detail ?? "", "node 3 leads a majority");
+  golden("election-failed", failure?.detail ?? "");
 });
 
 Deno.test("hold() keeps messages until release(), and drop() loses them until end()", () => {

@@ -1,11 +1,15 @@
 /**
  * `drafty sim --jobs` as a process that has others.
  */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { processTree } from "../../src/cli/commands/lock/process_tree.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 import { permitted, run } from "../cli/capture.ts";
 import { until } from "../node/loopback.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/sim_jobs.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const { isAllowed, named } = await permitted("run", "read");
 const PATIENCE_MS = 60_000;
@@ -46,17 +50,14 @@ Deno.test("drafty sim --jobs is for many seeds, and says so", async () => {
   for (const options of [["--bug", "votes-twice"], ["--scenario", "figure-8"]]) {
     const { exitCode, err } = await run("sim", "--jobs", "2", ...options);
     assertEquals(exitCode, 2);
-    assertStringIncludes(err, "--jobs shares many seeds");
+    golden(`jobs${options[0]}`, err);
   }
 });
 
 Deno.test("drafty sim --jobs with a bug does not ask for --seeds, which would not help", async () => {
   const { exitCode, err } = await run("sim", "--jobs", "2", "--bug", "votes-twice", "--seeds", "10");
   assertEquals(exitCode, 2);
-  assertEquals(
-    err,
-    "drafty: --jobs shares many seeds, and --bug ends at the first that shows it; leave --jobs out\n",
-  );
+  golden("jobs-with-bug-and-seeds", err);
 });
 
 function simulating(...options: string[]): Deno.Command {

@@ -115,6 +115,6 @@ for (const [seed, end] of [1, 2, 3, 4, 5, 6].flatMap((seed) => [[seed, "kill"], 
     );
     judgeHistory(world);
     // There is no way back now: the node ends, and nothing is said to differ.
-    assertThrows(() => upgrading.startWith(3, OLD), Violation, "this log needs drafty 9.0.0 or later");
+    assertThrows(() => upgrading.startWith(3, OLD), Violation, "9.0.0");
   });
 }

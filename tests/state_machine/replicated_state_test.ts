@@ -24,6 +24,10 @@ import {
   writeSession,
 } from "../../src/state_machine/mod.ts";
 import { clientId } from "../kv/commands.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/replicated_state.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -94,10 +98,7 @@ Deno.test("apply() gives a retry the result of the first time, and does not run 
 Deno.test("apply() says which entry a machine failed at, and that nothing is lost", () => {
   const state = stateAfter("a");
   const error = assertThrows(() => state.apply(entryOf(2, "fail")), MachineError);
-  assertEquals(
-    error.message,
-    'the state machine "obedient" failed at entry 2: as you wish. Nothing is lost: mend it, and start the node again',
-  );
+  golden("apply-throws", error.message);
 });
 
 Deno.test("a command with an oversized result is applied once, also if it is retried after a snapshot", () => {
@@ -117,18 +118,18 @@ Deno.test("whatever a machine does wrong is blamed on it, and not on drafty", ()
     state.apply(batchOf([2, 3].map((at) => entryOf(at, "x").data), 2));
   const capture = (state: ReplicatedState) => [...state.snapshotPages()];
   for (
-    const [methods, use, problem] of [
-      [{ apply: () => {} }, apply, "gave nothing for entry 2"],
-      [{ apply: () => Promise.resolve(new Uint8Array()) }, apply, "gave a promise for entry 2"],
-      [{ apply: () => "1" }, apply, "gave a value of type string for entry 2"],
-      [{ prepare: fail }, apply, "failed to prepare for entry 2: as you wish"],
-      [{ capture: fail }, capture, "failed to capture its state: as you wish"],
-      [{ capture: () => ["page"] }, capture, "captured a value of type string"],
+    const [methods, use, name] of [
+      [{ apply: () => {} }, apply, "no-result"],
+      [{ apply: () => Promise.resolve(new Uint8Array()) }, apply, "async-apply"],
+      [{ apply: () => "1" }, apply, "string-result"],
+      [{ prepare: fail }, apply, "prepare-throws"],
+      [{ capture: fail }, capture, "snapshot-throws"],
+      [{ capture: () => ["page"] }, capture, "string-page"],
     ] as const
   ) {
     const state = stateAfter("before");
     Object.assign(state.machine, methods);
-    assertThrows(() => use(state), MachineError, `the state machine "obedient" ${problem}`);
+    golden(name, assertThrows(() => use(state), MachineError).message);
   }
 });
 
@@ -265,9 +266,8 @@ Deno.test("at a feature level that it does not know a program says which version
   newer.apply(entry);
   const older = stateAfter("a");
   older.levels = ["0.2.0"];
-  const message = "this log needs obedient 0.3.0 or later: start the node with that version";
-  assertThrows(() => older.apply(entry), OutdatedProgramError, message);
-  assertThrows(() => older.restore(newer.snapshotPages()), OutdatedProgramError, message);
+  golden("outdated", assertThrows(() => older.apply(entry), OutdatedProgramError).message);
+  golden("outdated", assertThrows(() => older.restore(newer.snapshotPages()), OutdatedProgramError).message);
   older.levels = membership.levels;
   older.restore(newer.snapshotPages());
   assertEquals(older.digest, newer.digest);
@@ -281,7 +281,7 @@ Deno.test("a machine does not pass over a command that a leader knew, and it doe
   state.apply(entryOf(1, "new")); // a first version without levelOf may have logged any bytes
   state.apply({ index: 2, term: 1, kind: "configuration", data: encodeMembership(membership) });
   state.apply(entryOf(3, "old"));
-  assertThrows(() => state.apply(entryOf(4, "new")), MachineError, "does not know the command of entry 4");
+  golden("unknown-command", assertThrows(() => state.apply(entryOf(4, "new")), MachineError).message);
   assertEquals(state.machine.last, "old");
 });
 
@@ -301,7 +301,7 @@ Deno.test("restore() refuses the snapshot of another machine, and what the machi
   const [head = new Uint8Array(), sessions = new Uint8Array(), ...rest] = stateAfter("a").snapshotPages();
   const wrong: [string, ReplicatedState, Uint8Array[]][] = [
     [
-      'it is of the state machine "obedient", and this is "other"',
+      "other-state-machine",
       new ReplicatedState(new Obedient("other")),
       [
         head,
@@ -309,11 +309,11 @@ Deno.test("restore() refuses the snapshot of another machine, and what the machi
         ...rest,
       ],
     ],
-    ["what is this?", stateAfter(), [head, sessions, encoder.encode("unreadable"), encoder.encode("1")]],
-    ["does not know what to do with all pages", stateAfter(), [head, sessions, ...rest, ...rest]],
+    ["restore-throws", stateAfter(), [head, sessions, encoder.encode("unreadable"), encoder.encode("1")]],
+    ["extra-pages", stateAfter(), [head, sessions, ...rest, ...rest]],
   ];
-  for (const [message, state, pages] of wrong) {
-    assertThrows(() => state.restore(pages), PackraftError, message);
+  for (const [name, state, pages] of wrong) {
+    golden(name, assertThrows(() => state.restore(pages), PackraftError).message);
     assertEquals([state.lastApplied, state.digest], [0, 0]);
   }
 });
@@ -331,10 +331,9 @@ Deno.test("a machine that restores less than it captured is named as broken, and
     }
   }
   const state = new ReplicatedState(new Forgetful());
-  assertThrows(
-    () => state.restore(stateAfter("a", "b").snapshotPages()),
-    MachineError,
-    "has restored another state than it captured after entry 2",
+  golden(
+    "restore-mismatch",
+    assertThrows(() => state.restore(stateAfter("a", "b").snapshotPages()), MachineError).message,
   );
   assertEquals([state.lastApplied, state.machine.last], [0, ""]);
 });
@@ -362,7 +361,7 @@ Deno.test("a later version of a machine may have other pages, or another digest"
 });
 
 Deno.test("snapshotPages() does not let a page out that could not be read again", () => {
-  assertThrows(() => [...stateAfter("nothing").snapshotPages()], MachineError, "captured a page of 0 B");
+  golden("empty-page", assertThrows(() => [...stateAfter("nothing").snapshotPages()], MachineError).message);
 });
 
 Deno.test("the longest results of a client, as many as are kept, fit on a page", () => {
@@ -403,10 +402,9 @@ Deno.test("results are compared even if the digest of a machine is no number", (
 Deno.test("a machine that restores later, and not at once, is named as broken", () => {
   const restore = () => Promise.reject(new Error("too late"));
   const state = new ReplicatedState(Object.assign(new Obedient(), { restore }));
-  assertThrows(
-    () => state.restore(stateAfter("a").snapshotPages()),
-    MachineError,
-    "restore() gave a promise",
+  golden(
+    "async-restore",
+    assertThrows(() => state.restore(stateAfter("a").snapshotPages()), MachineError).message,
   );
 });
 
@@ -426,11 +424,11 @@ Deno.test("nothing is due if a machine says null, and a due that can never be do
   const due = { timeMs: 0, elapsedMs: Infinity };
   assertEquals(dueOf(() => null), undefined);
   assertEquals(dueOf(() => due), due);
-  assertThrows(() => dueOf(() => due, {}), MachineError, "no passTime()");
+  golden("missing-pass-time", assertThrows(() => dueOf(() => due, {}), MachineError).message);
   for (const wrong of [{ timeMs: 5 }, { timeMs: NaN, elapsedMs: 5 }, JSON.parse(JSON.stringify(due))]) {
-    assertThrows(() => dueOf(() => wrong), MachineError, "give two numbers, Infinity for never");
+    golden(`due-${Deno.inspect(wrong)}`, assertThrows(() => dueOf(() => wrong), MachineError).message);
   }
-  assertThrows(() => dueOf(() => JSON.parse("")), MachineError, "failed to say what is due");
+  golden("due-throws", assertThrows(() => dueOf(() => JSON.parse("")), MachineError).message);
 });
 
 Deno.test("a machine that lets time pass later is broken: a start would apply the log without waiting for it", () => {
@@ -438,5 +436,5 @@ Deno.test("a machine that lets time pass later is broken: a start would apply th
   state.machine.due = { timeMs: 0, elapsedMs: 0 };
   state.machine.passTime = () => Promise.reject(new Error("nobody waits for this"));
   const entry = { ...entryOf(1, "a"), headers: encodeTimeStamp({ timeMs: 1, passedMs: 1 }) };
-  assertThrows(() => state.apply(entry), MachineError, "passTime() gave a promise");
+  golden("async-pass-time", assertThrows(() => state.apply(entry), MachineError).message);
 });

@@ -1,7 +1,7 @@
 /** What a start makes of bytes that changed, of files that are gone, and of files that are where they do not belong. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { CorruptLogError, describeDamage, StorageError } from "../../src/storage/errors.ts";
+import { CorruptLogError, type Damage, describeDamage, StorageError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { decodeLockText, encodeLockText } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
@@ -21,6 +21,10 @@ import {
   type Remembered,
   takeSnapshot,
 } from "./log_fixture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/damage.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 interface Made {
   readonly disk: SimDisk;
@@ -65,13 +69,22 @@ function put(disk: SimDisk, path: string, bytes: Uint8Array): void {
   disk.syncDirectory("d");
 }
 
-/** Checks that the directory is found damaged, left alone, and sound again after the first batch. */
-function checkDamage(disk: SimDisk, says: RegExp, context = ""): { lastIndex: number; segments: number } {
+/**
+ * Checks that damage is detected, left untouched, and repaired by the first batch.
+ *
+ * @param want The golden section that describes the damage, or some of its fields.
+ */
+function checkDamage(
+  disk: SimDisk,
+  want: string | Partial<Damage>,
+  context = "",
+): { lastIndex: number; segments: number } {
   const before = content(disk);
   const { storage, state } = open(disk, OPTIONS);
   const { damage } = storage.report;
   assert(damage !== undefined, `${context}: no damage reported`);
-  assertMatch(describeDamage(damage), says, context);
+  if (typeof want === "string") golden(want, describeDamage(damage));
+  else assertEquals(damage, { ...damage, ...want }, context);
   assertEquals(storage.recovered.recall, "lost", context);
   storage.close();
   assertEquals(content(disk), before, `${context}: something was changed`);
@@ -171,7 +184,7 @@ Deno.test("mid-log-flip: damage is left as it is until the first batch, which le
       disk.flipBit(`d/${name}`, offset, 3);
       checkDamage(
         disk,
-        new RegExp(`${name}: corrupt at byte \\d+ \\(entry \\d+\\): `),
+        { path: `d/${name}` },
         `${name} byte ${offset}`,
       );
     }
@@ -184,7 +197,7 @@ Deno.test("a damaged snapshot takes the log with it, if that does not begin at t
     disk.flipBit(`d/${snapshotName(12)}`, offset, 1);
     const { lastIndex } = checkDamage(
       disk,
-      /snapshot-0+12\.pack: corrupt at byte \d+ \(entry 1\)/,
+      { path: `d/${snapshotName(12)}`, index: 1 },
       `byte ${offset}`,
     );
     assertEquals(lastIndex, 0);
@@ -197,7 +210,7 @@ Deno.test("a damaged snapshot beside a log from the first entry on leaves that l
   const { disk } = make(12, 2);
   assertEquals(segmentsOf(disk)[0], segmentName(1));
   disk.flipBit(`d/${snapshotName(2)}`, 520, 1);
-  assertEquals(checkDamage(disk, /snapshot-0+2\.pack: corrupt at byte 512 \(entry 13\)/).lastIndex, 12);
+  assertEquals(checkDamage(disk, "old-snapshot").lastIndex, 12);
 });
 
 Deno.test("a snapshot in the place of a damaged one does not go with it when the log begins anew", () => {
@@ -219,7 +232,7 @@ Deno.test("any segment that is needed and missing is found, and so is its loss",
     disk.remove(`d/${name}`);
     const { lastIndex } = checkDamage(
       disk,
-      new RegExp(`${name}: corrupt at byte 0 .*segment \\d+ is missing`),
+      `missing-${name}`,
       name,
     );
     assert(lastIndex >= 9 && lastIndex < remembered.log.length);
@@ -229,13 +242,13 @@ Deno.test("any segment that is needed and missing is found, and so is its loss",
 Deno.test("a snapshot that is missing is found by the gap before the log", () => {
   const { disk } = make(30, 12);
   disk.remove(`d/${snapshotName(12)}`);
-  assertEquals(checkDamage(disk, /\(entry 1\): segment \d+ is missing/).lastIndex, 0);
+  assertEquals(checkDamage(disk, "missing-snapshot").lastIndex, 0);
 });
 
 Deno.test("where the snapshot is missing, the damage does not only name a segment that was rightly removed", () => {
   const { disk } = make(30, 12);
   disk.remove(`d/${snapshotName(12)}`);
-  checkDamage(disk, /segment \d+ is missing, or a snapshot of entry \d+ or later/);
+  checkDamage(disk, "missing-snapshot");
 });
 
 Deno.test("a snapshot that was received and is missing is found by the log that began anew after it", () => {
@@ -250,7 +263,7 @@ Deno.test("a snapshot that was received and is missing is found by the log that 
   disk.remove(`d/${snapshotName(32)}`);
   const { lastIndex } = checkDamage(
     disk,
-    /the log begins at entry 33, and no snapshot holds those before it/,
+    "gap-before-log",
   );
   assertEquals(lastIndex, 0);
 });
@@ -258,7 +271,7 @@ Deno.test("a snapshot that was received and is missing is found by the log that 
 Deno.test("a snapshot without any log is found", () => {
   const { disk } = make(30, 12);
   for (const name of segmentsOf(disk)) disk.remove(`d/${name}`);
-  const { lastIndex } = checkDamage(disk, /log-0+1\.pack: .*there is a snapshot and no log/);
+  const { lastIndex } = checkDamage(disk, "missing-log");
   assertEquals(lastIndex, 12);
 });
 
@@ -273,7 +286,7 @@ Deno.test("a segment under another's name is found", () => {
     put(disk, `d/${segmentName(to)}`, disk.read(`d/${segmentName(from)}`));
     checkDamage(
       disk,
-      new RegExp(`is named as segment ${to}, and its header is that of segment ${from}`),
+      `segment-${from}-as-${to}`,
       `${from} ${to}`,
     );
   }
@@ -282,7 +295,7 @@ Deno.test("a segment under another's name is found", () => {
 Deno.test("a snapshot under another's name is found", () => {
   const { disk } = make(30, 12);
   put(disk, `d/${snapshotName(14)}`, disk.read(`d/${snapshotName(12)}`));
-  checkDamage(disk, /is named as the snapshot of entry 14, and its header is that of entry 12/);
+  checkDamage(disk, "renamed-snapshot");
 });
 
 Deno.test("a segment of another directory of the same node is found", () => {
@@ -291,7 +304,7 @@ Deno.test("a segment of another directory of the same node is found", () => {
   const { storage } = open(foreign, { ...OPTIONS, drawId: () => new Uint8Array(16).fill(0xee) });
   for (let index = 1; index <= 30; index++) appendAndSync(storage, persist(undefined, entry(index, 1, 150)));
   put(disk, `d/${segmentName(2)}`, foreign.read(`d/${segmentName(2)}`));
-  checkDamage(disk, /log-0+2\.pack: .*the file is from another data directory/);
+  checkDamage(disk, "foreign-segment");
 });
 
 Deno.test("a snapshot of an earlier directory of the same node is found, and is to be moved away", () => {
@@ -301,7 +314,7 @@ Deno.test("a snapshot of an earlier directory of the same node is found, and is 
   takeSnapshot(storage, remembered, 20);
   const path = `d/${snapshotName(20)}`;
   put(disk, path, foreign.read(path));
-  checkDamage(disk, /from another data directory than the log: if it was copied here, move it away first/);
+  checkDamage(disk, "foreign-snapshot");
 });
 
 Deno.test("a segment of the same shape and another content is found by the one after it", () => {
@@ -316,7 +329,7 @@ Deno.test("a segment of the same shape and another content is found by the one a
   const path = `d/${segmentName(2)}`;
   assertEquals(disk.read(path).length, other.read(path).length);
   put(disk, path, other.read(path));
-  checkDamage(disk, /log-0+2\.pack: corrupt at byte 0 .*does not follow the last record before it/);
+  checkDamage(disk, "broken-chain");
 });
 
 Deno.test("a record copied over another is found at that place", () => {
@@ -431,9 +444,6 @@ Deno.test("CorruptLogError says where and what is lost, in one line", () => {
   assert(damage !== undefined);
   const error = new CorruptLogError(damage, "d", 2);
   assert(error instanceof StorageError && error.code === "corruptLog");
-  assertMatch(
-    error.message,
-    /^d\/log-0+3\.pack: corrupt at byte \d+ \(entry \d+\): [^\n]+; nothing was changed$/,
-  );
+  golden("corrupt-log-error", error.message);
   assertEquals([error.node, error.directory], [2, "d"]);
 });

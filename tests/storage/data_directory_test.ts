@@ -25,6 +25,10 @@ import {
   persist,
   takeSnapshot,
 } from "./log_fixture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/data_directory.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const FIRST_SEGMENT = segmentName(1);
 
@@ -127,7 +131,7 @@ Deno.test("DataDirectory.open() refuses a directory that is in use, until it is 
   const { storage } = open(disk);
   const error = refusal(disk);
   assertEquals([error.code, error instanceof DataDirectoryError], ["directoryInUse", true]);
-  assertMatch(error.message, /d is in use \(by another process\): stop that process/);
+  golden("locked", error.message);
   storage.close();
   open(disk).storage.close();
 });
@@ -148,7 +152,7 @@ Deno.test("DataDirectory.open() refuses the directory of another state machine, 
   openFor("counter");
   const error = assertThrows(() => openFor("queue"), IdentityError);
   assertEquals(error.code, "foreignDirectory");
-  assertMatch(error.message, /belongs to the state machine "counter", and this program runs "queue": use /);
+  golden("other-state-machine", error.message);
   openFor(); // whoever adopts a directory does not look at what its entries say
   openFor("counter");
   assertThrows(() => openFor("queue"), IdentityError);
@@ -159,10 +163,10 @@ Deno.test("DataDirectory.open() refuses another cluster's and another node's dir
   open(disk).storage.close();
   const cluster = refusal(disk, { ...IDENTITY, clusterId: "production" });
   assertEquals(cluster.code, "foreignDirectory");
-  assertMatch(cluster.message, /belongs to cluster "test-cluster", this node is of cluster "production"/);
+  golden("other-cluster", cluster.message);
   const node = refusal(disk, { ...IDENTITY, node: 3 });
   assertEquals(node.code, "foreignDirectory");
-  assertMatch(node.message, /belongs to node 2, this is node 3/);
+  golden("other-node", node.message);
 });
 
 Deno.test("a doubt is kept, with and without an end that is owed; a node that was put back stays lost", () => {
@@ -204,7 +208,7 @@ Deno.test("a copy is noticed at every start, until the node has said with which 
   assertEquals(open(disk).storage.recovered.recall, "whole", "the original is what it was");
   const copy = open(disk, {}, "copy").storage;
   assertEquals([copy.recovered.recall, copy.recovered.entries.length], ["copied", 1]);
-  assertMatch(copy.report.copied ?? "", /its lock file is not the one it was made with/);
+  golden("copied", copy.report.copied ?? "");
   copy.close();
   const again = open(disk, {}, "copy").storage;
   assertEquals(again.recovered.recall, "copied");
@@ -237,7 +241,7 @@ Deno.test("a directory that has forgotten something takes nothing before a new l
   first.close();
   const lost = open(disk, { isRejoining: true }).storage;
   for (const batch of [persist(undefined, entry(2, 3)), persist({ currentTerm: 9, votedFor: 0, life: 4 })]) {
-    assertThrows(() => lost.append(batch), Error, "must begin a new life");
+    golden("rejoin-required", assertThrows(() => lost.append(batch), Error).message);
   }
   appendAndSync(lost, persist({ currentTerm: 9, votedFor: 0, life: 7 }));
   disk.crash();
@@ -264,7 +268,7 @@ Deno.test("files that were changed after the node wrote to them last were copied
   putBack(disk, "d", old);
   const { recovered, report } = open(disk).storage;
   assertEquals([recovered.recall, recovered.entries.length], ["copied", 1]);
-  assertMatch(report.copied ?? "", /d\/log-\d+\.pack was changed 86410\.0 s after the node wrote to it last/);
+  golden("modified-later", report.copied ?? "");
 });
 
 Deno.test("files that were put back are noticed also where the log does not reach the snapshot", () => {
@@ -380,12 +384,7 @@ Deno.test("DataDirectory.open() refuses another format and says what it reads", 
     view.setUint32(508, crc32(header.subarray(0, 508)));
     const error = refusal(diskWith(FIRST_SEGMENT, header));
     assertEquals(error.code, "badDirectory");
-    assertMatch(
-      error.message,
-      new RegExp(
-        `format ${version}, this build reads ${FORMAT_VERSION}\\.\\.${FORMAT_VERSION}: use the build that wrote it`,
-      ),
-    );
+    golden(`format-${version}`, error.message);
   }
 });
 
@@ -420,10 +419,10 @@ Deno.test("DataDirectory.open() refuses a path that is a file", () => {
   const disk = makeDisk();
   disk.makeDirectory("");
   write(disk, "d", new Uint8Array(1));
-  assertMatch(refusal(disk).message, /data directory d is a file: name a directory/);
+  golden("path-is-file", refusal(disk).message);
   const open = () =>
     DataDirectory.open(disk, "d/x/1", IDENTITY, { drawId: () => DIRECTORY_ID }, new PagesState());
-  assertThrows(open, StorageError, "data directory d/x/1 cannot be made, because d is a file");
+  golden("parent-is-file", assertThrows(open, StorageError).message);
 });
 
 Deno.test("DataDirectory.open() tells what the system denies from what the disk fails", () => {

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { copyDirectory } from "../../src/sim/faults/disk_copies.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
@@ -18,6 +18,10 @@ import {
   persist,
   takeSnapshot,
 } from "./log_fixture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/inspect.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const OPTIONS = { segmentBytes: 900 };
 
@@ -139,14 +143,15 @@ Deno.test("inspectDirectory() shows missing segments, unreadable headers, copies
   const found = inspectDirectory(disk, "d");
   assertEquals(found.unknown, ["notes.txt"]);
   const broken = found.segments.find(({ sequence }) => sequence === third);
-  assertEquals([broken?.use, broken?.problem], ["damaged", "the file header does not match its checksum"]);
+  assertEquals(broken?.use, "damaged");
+  golden("damaged-header", String(broken?.problem));
   assertEquals([...(broken === undefined ? [] : found.records(broken))], []);
   assert(found.damage.some(({ path }) => path.endsWith(segmentName(third))));
   const whole = make();
   whole.remove(`d/${segmentName(second)}`);
-  assertMatch(inspectDirectory(whole, "d").damage[0]?.problem ?? "", /segment \d+ is missing/);
+  golden("missing-segment", inspectDirectory(whole, "d").damage[0]?.problem ?? "");
   copyDirectory(whole, "d", "copy");
-  assertEquals(inspectDirectory(whole, "copy").copied, "its lock file is not the one it was made with");
+  golden("copied", String(inspectDirectory(whole, "copy").copied));
   assertEquals(inspectDirectory(whole, "d").copied, undefined);
 });
 
@@ -165,7 +170,7 @@ Deno.test("inspectDirectory() takes a lock file whose sector a power loss has no
 
 Deno.test("inspectDirectory() refuses what is no directory", () => {
   const error = assertThrows(() => inspectDirectory(makeDisk(), "d"), DataDirectoryError);
-  assertMatch(error.message, /data directory d is not there: name the directory of one node/);
+  golden("missing-directory", error.message);
 });
 
 /** Puts the snapshot of entry 20 of another directory into "d". */
@@ -190,12 +195,8 @@ Deno.test("a snapshot of another node or cluster is to be moved away, and the di
     const disk = make();
     const stray = addStraySnapshot(disk, identity);
     for (const read of [() => inspectDirectory(disk, "d"), () => open(disk)]) {
-      const { message, code } = assertThrows(
-        read,
-        IdentityError,
-        `${stray}: belongs to node ${identity.node} of cluster "${identity.clusterId}", and d/log-`,
-      );
-      assertMatch(message, /to node 2 of cluster "test-cluster": move away the files that were copied here/);
+      const { message, code } = assertThrows(read, IdentityError, stray);
+      golden(`snapshot-of-${identity.clusterId}-${identity.node}`, message);
       assertEquals(code, "foreignDirectory");
     }
     disk.remove(stray);

@@ -9,6 +9,10 @@ import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import { appendAndSync, bodyOf, entry, makeDisk, open, persist } from "./log_fixture.ts";
 import { checkLostSegment } from "./lost_segment.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/lost_segment.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTED = { currentTerm: 1, votedFor: 1 };
 
@@ -48,7 +52,7 @@ Deno.test("a copy that lacks its last segment says that, and not only that it is
     appendAll(file, disk.read(`d/${name}`));
     file.close();
   }
-  assertEquals(inspectDirectory(disk, "copy").copied, `its last segment, ${segmentName(3)}, is missing`);
+  golden("missing-last-segment", String(inspectDirectory(disk, "copy").copied));
 });
 
 Deno.test("a log that had only one segment is missed too, also if the lock file did not name it at first", () => {

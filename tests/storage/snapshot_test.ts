@@ -25,6 +25,10 @@ import {
   type Remembered,
   takeSnapshot,
 } from "./log_fixture.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import goldenText from "./testdata/snapshot.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 const OPTIONS = { segmentBytes: 900 };
 
@@ -92,15 +96,18 @@ Deno.test("a snapshot that ends after a newer one was received changes nothing",
   receiver.finish(state, false);
   assertEquals(writer.finish(), info);
   assertEquals(filesOf(disk, "snapshot-"), [snapshotName(12)]);
-  assertThrows(() => writer.write(new Uint8Array(1)), Error, "has ended");
+  golden("writer-closed", assertThrows(() => writer.write(new Uint8Array(1)), Error).message);
 });
 
 Deno.test("SnapshotWriter refuses pages that are too short or too long, and a second one at a time", () => {
   const { storage } = fill(makeDisk(), remember(3));
   const writer = storage.beginSnapshot({ index: 3, term: 1 });
-  assertThrows(() => writer.write(new Uint8Array(0)), RangeError, "page of 0 B");
+  golden("empty-page", assertThrows(() => writer.write(new Uint8Array(0)), RangeError).message);
   assertThrows(() => writer.write(new Uint8Array(MAX_PAGE_BYTES + 1)), RangeError, "2097153 B");
-  assertThrows(() => storage.beginSnapshot({ index: 3, term: 1 }), Error, "taken already");
+  golden(
+    "already-in-progress",
+    assertThrows(() => storage.beginSnapshot({ index: 3, term: 1 }), Error).message,
+  );
   writer.write(new Uint8Array(MAX_PAGE_BYTES));
   assertEquals(writer.writtenBytes, MAX_PAGE_BYTES + 8);
   writer.abort();
@@ -121,7 +128,7 @@ Deno.test("abort() leaves nothing behind and keeps the older snapshot", () => {
   const receiver = storage.beginReceiving(info);
   receiver.write(body.subarray(0, 100));
   receiver.abort();
-  assertThrows(() => receiver.finish(state, false), Error, "has ended");
+  golden("receiver-closed", assertThrows(() => receiver.finish(state, false), Error).message);
   assertEquals([disk.list("d"), storage.snapshot], [before, older]);
 });
 
@@ -170,7 +177,7 @@ Deno.test("PageCheck takes a body in pieces of any length and notices every flip
       info.totalBytes,
       info.checksum,
     ]);
-    assertThrows(() => check.push(new Uint8Array(1)), BadSnapshotError, "after its end");
+    golden("trailing-bytes", assertThrows(() => check.push(new Uint8Array(1)), BadSnapshotError).message);
   }
   for (let at = 0; at < body.length; at++) {
     for (let bit = 0; bit < 8; bit++) {
@@ -224,23 +231,20 @@ Deno.test("what is not the snapshot that was announced is refused, and changes n
   const flipped = body.slice();
   flipped[40] = (flipped[40] ?? 0) ^ 1;
   const attempts: [typeof info, Uint8Array, string][] = [
-    [info, flipped, "does not match its checksum"],
-    [info, body.subarray(0, -1), `ends at byte ${body.length - 1} of ${body.length}`],
-    [{ ...info, totalBytes: info.totalBytes + 1 }, body, `ends at byte ${body.length} of ${body.length + 1}`],
-    [{ ...info, totalBytes: info.totalBytes - 1 }, body, "were sent"],
-    [{ ...info, checksum: info.checksum ^ 1 }, body, "was announced"],
-    [{ ...info, index: 3 }, body, "is not newer than the one up to 4"],
+    [info, flipped, "flipped-bit"],
+    [info, body.subarray(0, -1), "truncated"],
+    [{ ...info, totalBytes: info.totalBytes + 1 }, body, "shorter-than-declared"],
+    [{ ...info, totalBytes: info.totalBytes - 1 }, body, "longer-than-declared"],
+    [{ ...info, checksum: info.checksum ^ 1 }, body, "wrong-checksum"],
+    [{ ...info, index: 3 }, body, "stale"],
   ];
-  for (const [announced, sent, says] of attempts) {
+  for (const [announced, sent, name] of attempts) {
     const receiver = storage.beginReceiving(announced);
-    assertThrows(
-      () => {
-        receiver.write(sent);
-        receiver.finish(state, false);
-      },
-      BadSnapshotError,
-      says,
-    );
+    const error = assertThrows(() => {
+      receiver.write(sent);
+      receiver.finish(state, false);
+    }, BadSnapshotError);
+    golden(name, error.message);
     receiver.abort();
     assertEquals([disk.list("d"), storage.logBytes], before);
     assertStrictEquals(storage.snapshot, older);
@@ -408,7 +412,7 @@ Deno.test("SnapshotReader tells a file that was cut as damaged, and the log goes
   const reader = storage.openSnapshot();
   const file = disk.openAppend(`d/${snapshotName(3)}`, { create: false });
   file.truncate(540);
-  assertThrows(() => reader?.read(0, 1000), SnapshotDamage, "is not what was written");
+  golden("corrupt-on-read", assertThrows(() => reader?.read(0, 1000), SnapshotDamage).message);
   storage.append(persist(undefined, entry(5, 1)));
 });
 

@@ -51,7 +51,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/version.ts",
   ],
   "src/client": ["packraft", "src/encodings", "src/platform/deno/workarounds/node_sockets.ts"],
-  "src/diagnostics": ["packraft", "src/client"],
+  "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
   "src/http": [
     "packraft",
     "src/encodings",

@@ -4,6 +4,7 @@
  * @module
  */
 import type { VoteReport } from "../../../packraft/mod.ts";
+import { parseRoleReason } from "../../raft/role_reasons.ts";
 import { nameOf } from "../../client/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, isLong, peerAddressOf } from "./cluster_view.ts";
@@ -14,7 +15,7 @@ export function explainStanding(view: ClusterView, report: NodeReport): string {
   const { node, role, roleReason, term, roleMs } = report;
   const isAsking = role === "preCandidate";
   // Nodes usually stand because they hear no leader. Only another reason is worth a mention.
-  const why = /hands over/.test(roleReason) ? `, as ${roleReason}` : "";
+  const why = parseRoleReason(roleReason) === "transfer" ? `, as ${roleReason}` : "";
   const what = isAsking
     ? `asks who would vote for it in term ${term + 1}`
     : `stands for election in term ${term}`;

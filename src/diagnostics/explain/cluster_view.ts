@@ -9,6 +9,7 @@ import {
   type Member,
   NO_CONFIGURATION,
 } from "../../../packraft/mod.ts";
+import { parseRoleReason } from "../../raft/role_reasons.ts";
 import { nameOf, type ServerAddress } from "../../client/mod.ts";
 import { type ClusterAdviser, type ClusterNotice, plainAdviceOf } from "./advice.ts";
 import {
@@ -89,7 +90,8 @@ export class ClusterView {
    * committed. Until then, candidates that have the entry silently discard its votes.
    */
   isSuperseded({ node, role, roleReason, configuration }: NodeReport): boolean {
-    if (role === "rejoining") return /knows that it has forgotten|its own log says/.test(roleReason);
+    const code = parseRoleReason(roleReason);
+    if (role === "rejoining") return code === "supersededByPeer" || code === "supersededByLog";
     const incarnation = ({ members }: Configuration) => members.find(({ id }) => id === node)?.life ?? 0;
     return this.reports.some((other) =>
       incarnation(other.configuration) > incarnation(configuration) && isLong(other.roleMs, other) &&

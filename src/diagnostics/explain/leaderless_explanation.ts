@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { parseRoleReason } from "../../raft/role_reasons.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type Claim, type ClusterView } from "./cluster_view.ts";
 import { counted, duration, forCount, listOf, nodeList, reasonText } from "./phrases.ts";
@@ -102,7 +103,7 @@ export function whyNotBegun(view: ClusterView): string | undefined {
 /** Advice for nodes whose files were copied. They wait for all others, and one of those may never come back. */
 function adviseCopied(view: ClusterView): string[] {
   const copied = view.reports.filter(({ node, role, roleReason }) =>
-    view.isVoter(node) && role === "rejoining" && roleReason.startsWith("its files were copied")
+    view.isVoter(node) && role === "rejoining" && parseRoleReason(roleReason) === "diskRestored"
   );
   if (copied.length === 0) return [];
   const away = view.configuration.members
@@ -147,7 +148,7 @@ function adviseRemoved({ configuration: { index }, reports }: ClusterView): stri
 }
 
 function hasEmptyDisk({ role, roleReason }: NodeReport): boolean {
-  return role === "rejoining" && roleReason === "its disk is empty";
+  return role === "rejoining" && parseRoleReason(roleReason) === "diskEmpty";
 }
 
 /** Why the voters that answer cannot elect a leader; undefined if they can. */

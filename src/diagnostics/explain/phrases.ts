@@ -4,6 +4,7 @@
  * @module
  */
 import type { RoleName, VoteRefusal } from "../../../packraft/mod.ts";
+import { formatRoleReason, parseRoleReason } from "../../raft/role_reasons.ts";
 
 /** "node 2", "nodes 2 and 3", "no node". */
 export function nodeList(nodes: readonly number[]): string {
@@ -45,11 +46,13 @@ export function duration(ms: number): string {
 
 /** Why a node has its role. The text ends a sentence. */
 export function reasonText({ role, roleReason }: { role: RoleName; roleReason: string }): string {
-  if (role === "leader" && roleReason === "1 of 1 votes") return "it has the only vote";
-  if (role === "leader" && /^\d+ of \d+ votes$/.test(roleReason)) return `it got ${roleReason}`;
-  if (roleReason === "it has just started") return "that is how a node begins";
-  if (roleReason === "election timeout") return "it heard from no leader within its election timeout";
-  return /^(heard from|was removed)/.test(roleReason) ? `it ${roleReason}` : roleReason;
+  const code = parseRoleReason(roleReason);
+  if (role === "leader" && code === "elected") {
+    return roleReason === formatRoleReason("elected", 1, 1) ? "it has the only vote" : `it got ${roleReason}`;
+  }
+  if (code === "started") return "that is how a node begins";
+  if (code === "electionTimeout") return "it heard from no leader within its election timeout";
+  return code === "quorumLost" || code === "removed" ? `it ${roleReason}` : roleReason;
 }
 
 /** Why a node refuses its vote. The text follows "node 3 refuses: ". */

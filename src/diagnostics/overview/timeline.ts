@@ -24,8 +24,6 @@ export function timelineOf(reports: readonly ClientResponseOf<"StatusResponse">[
 
 function happeningOf(node: number, { wallMs, kind, text, leaderlessMs }: EventReport): Happening {
   const gap = leaderlessMs === 0 ? "" : ` (nobody led for ${duration(leaderlessMs)})`;
-  const sentence = kind === "configuration"
-    ? text.replace(/^counts /, "the cluster counts ")
-    : `node ${node} ${text}`;
+  const sentence = kind === "configuration" ? `the cluster ${text}` : `node ${node} ${text}`;
   return { wallMs, node, kind, text: `${capital(sentence)}${gap}.`, leaderlessMs };
 }

@@ -14,6 +14,7 @@ import {
   type PeerMessage,
   type TrafficReport,
 } from "../../../packraft/mod.ts";
+import { parseRoleReason } from "../../raft/role_reasons.ts";
 import { type ReplicaEvent } from "../../replica/mod.ts";
 import { sentenceOfEvent } from "./message_format.ts";
 import { startOf } from "../../replica/requests/truncate.ts";
@@ -158,8 +159,10 @@ function textOfRole({ from, to, term, reason }: RoleEvent): string {
   if (from === "leader") return `does not lead any more: ${reason}`;
   if (to === "candidate") return `stands for election in term ${term}`;
   if (to === "rejoining") return `takes no part: ${reason}`;
-  if (to === "follower") return `${reason.includes(" leads term ") ? "follows" : "waits"}: ${reason}`;
-  return reason === "election timeout"
+  if (to === "follower") {
+    return `${parseRoleReason(reason) === "leaderFound" ? "follows" : "waits"}: ${reason}`;
+  }
+  return parseRoleReason(reason) === "electionTimeout"
     ? "hears from no leader, and asks whether it should stand for election"
     : `asks whether it should stand for election: ${reason}`;
 }

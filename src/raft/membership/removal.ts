@@ -4,6 +4,7 @@
  * @module
  */
 import type { PreVoteResponse, RequestVoteResponse } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../role_reasons.ts";
 import { memberOf } from "./configurations.ts";
 import type { ServerState } from "../state.ts";
 import { handOverAndLeave } from "../transfer.ts";
@@ -15,7 +16,7 @@ export function maybeLeave(state: ServerState): void {
   if (state.role.name !== "leader") return;
   const { newest } = state.configurations;
   if (newest.index > state.commitIndex || memberOf(newest, state.id) !== undefined) return;
-  handOverAndLeave(state, state.role, `was removed by entry ${newest.index}`);
+  handOverAndLeave(state, state.role, formatRoleReason("removed", newest.index));
   noteRemoved(state, newest.index);
   tellRemoved(state); // a leader knows of all entries that there may be
 }

@@ -20,6 +20,7 @@
  * @module
  */
 import type { AppendEntriesResponse, LifeNotice } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../role_reasons.ts";
 import { memberOf } from "../membership/configurations.ts";
 import type { Progress } from "../replication/progress.ts";
 import { becomeRejoining } from "./rejoin_role.ts";
@@ -74,7 +75,7 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
   }
   // A later life stands in the logs of the others. But only this leader knows that a disk was put back, and it may die.
   if (life === state.life) state.notePutBack();
-  becomeRejoining(state, "lost", `node ${from} knows that it has forgotten something`);
+  becomeRejoining(state, "lost", formatRoleReason("supersededByPeer", from));
 }
 
 /**
@@ -84,7 +85,7 @@ export function handleLifeNotice(state: ServerState, from: NodeId, notice: LifeN
 export function maybeEndLife(state: ServerState): void {
   const life = memberOf(state.configuration, state.id)?.life ?? 0;
   if (state.role.name === "rejoining" || !state.isVoter || life <= state.life) return;
-  becomeRejoining(state, "lost", `its own log says that it has begun anew with entry ${life}`);
+  becomeRejoining(state, "lost", formatRoleReason("supersededByLog", life));
 }
 
 /**

@@ -42,6 +42,7 @@
  *
  * @module
  */
+import { formatRoleReason } from "../role_reasons.ts";
 import { isOutdated } from "../membership/feature_levels.ts";
 import { isNewer, memberOf, votersOf } from "../membership/configurations.ts";
 import { maybeAcceptFiles } from "./moved_cluster.ts";
@@ -69,9 +70,9 @@ const STRANGER_TIMEOUTS = 2;
 
 /** Why a server that starts with such a disk has to ask. */
 export const REJOIN_REASONS = {
-  new: "its disk is empty",
-  lost: "its disk does not hold all that it promised",
-  copied: "its files were copied or put back, and may be older than what it promised",
+  new: formatRoleReason("diskEmpty"),
+  lost: formatRoleReason("diskDamaged"),
+  copied: formatRoleReason("diskRestored"),
 } as const;
 
 /**

@@ -5,6 +5,7 @@
  * @module
  */
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../role_reasons.ts";
 import { noteCurrent, noteReading, ownClockMs } from "../time/staleness.ts";
 import { maybeLeave, maybeNoteRemoved } from "../membership/removal.ts";
 import { compareStates, hashAnswer, noteDivergence } from "../integrity/divergence.ts";
@@ -92,7 +93,7 @@ export function checkQuorum(state: ServerState, leader: Leader): void {
       state,
       state.currentTerm,
       0,
-      `heard from ${heard} of ${state.voters.length} voters`,
+      formatRoleReason("quorumLost", heard, state.voters.length),
     );
   }
 }
@@ -180,7 +181,7 @@ export function handleAppendEntriesRequest(
     return;
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
-    becomeFollower(state, request.term, from, `node ${from} leads term ${request.term}`);
+    becomeFollower(state, request.term, from, formatRoleReason("leaderFound", from, request.term));
   }
   noteLeader(state, from);
   // This keeps the newest round, not the highest: otherwise the server would repeat one damaged number for ever.

@@ -13,6 +13,7 @@
  * @module
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../role_reasons.ts";
 import { maybeFreshen } from "../time/staleness.ts";
 import { giveUpSearch } from "../integrity/divergence.ts";
 import { noteHeard } from "./followers.ts";
@@ -193,7 +194,7 @@ export function handleInstallSnapshotRequest(
     return state.outbox.tellIgnored(from, request.type, reason);
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
-    becomeFollower(state, request.term, from, `node ${from} leads term ${request.term}`);
+    becomeFollower(state, request.term, from, formatRoleReason("leaderFound", from, request.term));
   }
   noteLeader(state, from);
   if (request.lastIncludedIndex <= state.lastApplied) {

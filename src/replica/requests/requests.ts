@@ -5,6 +5,7 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../../raft/role_reasons.ts";
 import type { Accepted, RaftEvent, RaftServer, Refused } from "../../raft/mod.ts";
 import type { RequestDesk } from "./request_context.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
@@ -48,7 +49,7 @@ export class Requests<Asker> {
   readonly #options: RequestsOptions<Asker>;
   readonly #raft: RaftServer;
   /** Why this node has its role, and since when. Times are the server's, since reports compare them with its others. */
-  #roleReason = "it has just started";
+  #roleReason = formatRoleReason("started");
   #roleSinceMs: number;
   #nextToken = 1;
   readonly #streams = new Set<NewsStream>();

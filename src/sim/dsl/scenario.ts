@@ -42,6 +42,7 @@ import { NO_FAULTS, type Settings } from "../settings.ts";
 import { Stage } from "./context.ts";
 import { Violation } from "../checkers/violation.ts";
 import { World } from "../world.ts";
+import type { TraceLine } from "../report/trace.ts";
 
 export interface ScenarioOptions {
   readonly nodes: number;
@@ -52,7 +53,7 @@ export interface ScenarioOptions {
   /** Settings that differ from those of all scenarios. */
   readonly settings?: Partial<Settings>;
   /** The lines of the trace that its story must not leave out. */
-  readonly stresses?: RegExp;
+  readonly stresses?: (line: TraceLine) => boolean;
   /** The promise that no server can keep here: the scenario fails unless the checker sees it broken. */
   readonly breaks?: InvariantName;
 }
@@ -146,7 +147,7 @@ export function runScenario(
     plan: [],
     failure: scenario.breaks === undefined ? failure : failureToNotice(world, scenario.breaks, failure),
     traceHash: world.trace.hash,
-    lines: lines.map((line) => scenario.stresses?.test(line.text) ? { ...line, kind: "deed" } : line),
+    lines: lines.map((line) => scenario.stresses?.(line) ? { ...line, kind: "deed" } : line),
     logs: records ? logsOf(world) : [],
     simulatedMs: world.queue.nowMs,
     events: world.events,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientRequest } from "../../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import type { ReplicaEvent } from "../../replica/mod.ts";
 
 /** What a line is about, for a story to choose by. */
@@ -35,8 +35,21 @@ export const KIND_OF_EVENT: { readonly [Kind in ReplicaEvent["kind"]]?: TraceKin
   committed: "commit",
 };
 
+/** What a line describes, so that scenarios can select lines without parsing their text. */
+interface TraceSubject {
+  /** The sender of `message`. */
+  readonly from?: number;
+  readonly message?: PeerMessage;
+  /** Also set on the line for its response. */
+  readonly request?: ClientRequest;
+  readonly response?: ClientResponse;
+  readonly event?: ReplicaEvent;
+  /** The error that stopped a node. */
+  readonly error?: unknown;
+}
+
 /** One thing that happened, for people. */
-export interface TraceLine {
+export interface TraceLine extends TraceSubject {
   readonly atMs: number;
   readonly kind: TraceKind;
   readonly text: string;
@@ -62,8 +75,8 @@ export class Trace {
   }
 
   /** A line for people; `text` is not called unless lines are kept. */
-  say(atMs: number, text: () => string, kind: TraceKind = "note"): void {
-    if (this.isRecording) this.lines.push({ atMs, kind, text: text() });
+  say(atMs: number, text: () => string, kind: TraceKind = "note", subject?: TraceSubject): void {
+    if (this.isRecording) this.lines.push({ atMs, kind, text: text(), ...subject });
   }
 
   /** The hash of all that was mixed in, as 16 hex digits. */
@@ -82,6 +95,11 @@ export class Trace {
 
 function hex(value: number): string {
   return (value >>> 0).toString(16).padStart(8, "0");
+}
+
+/** Whether the line shows a client sending a request. */
+export function isClientRequest({ request, response }: TraceLine): boolean {
+  return request !== undefined && response === undefined;
 }
 
 /** A hello begins every connection, and explains nothing: stories leave it out. */

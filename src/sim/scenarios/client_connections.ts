@@ -33,7 +33,7 @@ export const PROGRAM_SCENARIOS = [
     nodes: 3,
     says: "a client that hears no answer sends the same write again, and gets the first result",
     source: "Raft §8; thesis §6.3",
-    stresses: /delete/,
+    stresses: ({ request }) => request?.type === "DeleteRequest",
   }, (c) => {
     const program = connectedProgram(c);
     c.cut(1, 0);
@@ -49,7 +49,9 @@ export const PROGRAM_SCENARIOS = [
     nodes: 3,
     says: "a client that never hears an answer does not say that its write was not done",
     source: "drafty",
-    stresses: /written at .*"2"|gives up/,
+    stresses: ({ kind, request, response, text }) =>
+      (response?.type === "PutResponse" && text.includes('"2"')) ||
+      (kind === "client" && request === undefined),
   }, (c) => {
     const program = connectedProgram(c);
     c.cut(1, 0);
@@ -62,7 +64,8 @@ export const PROGRAM_SCENARIOS = [
     nodes: 3,
     says: "a write that a follower sends on is done by the leader",
     source: "Raft §8",
-    stresses: /ask the leader.*put/,
+    stresses: ({ request, response }) =>
+      request?.type === "PutRequest" && response?.type === "RedirectResponse",
   }, (c) => {
     c.elect(1);
     c.put("x", "1", { at: 1 });

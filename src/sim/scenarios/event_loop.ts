@@ -6,6 +6,7 @@
 import { scenario } from "../dsl/scenario.ts";
 import type { Stage } from "../dsl/context.ts";
 import { hasEntries } from "./filters.ts";
+import { isClientRequest } from "../report/trace.ts";
 
 /** Writes that wait while node 1 pauses are taken in together, and become one batch. */
 function putTogether(c: Stage, ...keys: readonly string[]): void {
@@ -24,8 +25,11 @@ export const TURN_SCENARIOS = [
     nodes: 3,
     says: "a batch reaches each follower whole, so that all logs become equal",
     source: "Raft §5.3",
-    stresses:
-      /^client \d+ to node 1: put "[xyz]"|append entries 3 to \d in term 1, after entry 2 |no entry 5;/,
+    stresses: ({ request, response, message, text }) =>
+      (request?.type === "PutRequest" && response === undefined && /"[xyz]"/.test(text)) ||
+      (message?.type === "AppendEntriesRequest" && message.prevLogIndex === 2 &&
+        message.entries.length > 0) ||
+      (message?.type === "AppendEntriesResponse" && !message.success && message.prevLogIndex === 5),
   }, (c) => {
     c.elect(1);
     c.settle();
@@ -60,7 +64,7 @@ export const TURN_SCENARIOS = [
     nodes: 3,
     says: "an entry stays as it came when the next message is read",
     source: "Raft §5.3",
-    stresses: /^client \d+ to/,
+    stresses: isClientRequest,
   }, (c) => {
     // The followers get their first entries together with a write, so that only writes end a message.
     const early = c.drop(hasEntries);
@@ -80,7 +84,8 @@ export const TURN_SCENARIOS = [
     nodes: 3,
     says: "a follower that loses power between write and sync has acknowledged nothing",
     source: "Raft Figure 2",
-    stresses: /^node 2 to node 1: I have your log .* entry 3/,
+    stresses: ({ from, message }) =>
+      from === 2 && message?.type === "AppendEntriesResponse" && message.matchIndex === 3,
   }, (c) => {
     c.elect(1);
     c.settle();

@@ -92,7 +92,7 @@ export const NUMBER_SCENARIOS = [
     nodes: 3,
     says: "a term that no cluster can have reached is not believed, for no election could follow it",
     source: "docs/internals/design/storage.md",
-    stresses: /goes from leader to follower/,
+    stresses: ({ event }) => event?.kind === "role" && event.from === "leader" && event.to === "follower",
   }, (c) => {
     c.elect(1);
     c.settle();

@@ -24,7 +24,7 @@ export const STOP_SCENARIOS = [
     source: "drafty",
     // So that it still leads when it ends.
     settings: { electionTimeoutMs: { min: 1_500, max: 3_000 } },
-    stresses: /"2"/,
+    stresses: ({ text }) => text.includes('"2"'),
   }, (c) => {
     c.elect(1);
     c.put("x", "1");

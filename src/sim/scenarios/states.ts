@@ -6,8 +6,12 @@
 import type { NodeId } from "../../raft/mod.ts";
 import { scenario } from "../dsl/scenario.ts";
 import type { Stage } from "../dsl/context.ts";
+import { DivergedError } from "../../replica/mod.ts";
+import type { TraceLine } from "../report/trace.ts";
 
-const STOPS = /goes wrong|differs?\b/;
+function showsDivergence({ event, error }: TraceLine): boolean {
+  return event?.kind === "diverged" || event?.kind === "disputed" || error instanceof DivergedError;
+}
 
 /** Node 1 leads, and all have the same state. */
 function beginAlike(c: Stage): void {
@@ -39,7 +43,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     says: "a follower whose state differs from that of the majority is told so, and stops",
     source: "docs/internals/design/storage.md",
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     const term = c.term(1);
@@ -55,7 +59,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     says: "a follower that has made its state anew does not stop for what was said of the state before",
     source: "docs/internals/design/storage.md",
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     const verdicts = c.hold((message) => message.type === "AppendEntriesRequest" && message.divergesAt > 0);
@@ -72,7 +76,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     says: "a leader whose state differs from that of its followers stops, and they go on",
     source: "docs/internals/design/storage.md",
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     spoil(c, 1);
@@ -86,7 +90,7 @@ export const STATE_SCENARIOS = [
     says: "a new member whose state differs gets no vote: it stops, and the only voter leads on",
     source: "docs/internals/design/membership.md",
     settings: { spares: 1 },
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     c.elect(1);
     c.put("x", "1");
@@ -104,7 +108,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     says: "if two states differ and the third is gone, the leader stops and calls nobody wrong",
     source: "docs/internals/design/storage.md",
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     c.crash(3);
@@ -123,7 +127,7 @@ export const STATE_SCENARIOS = [
       "a node that was wrong, and is sound again by a snapshot, does not outvote its leader with the next wrong one",
     source: "docs/internals/design/storage.md",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     untilSeenToDiffer(c, 3);
@@ -143,7 +147,7 @@ export const STATE_SCENARIOS = [
     says: "a wrong state is found though the snapshot that would replace it finds no room",
     source: "docs/internals/design/storage.md",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     beginAlike(c);
     untilSeenToDiffer(c, 3);
@@ -161,7 +165,7 @@ export const STATE_SCENARIOS = [
       "while links break and leaders change, two wrong states are found, and no other node is called wrong",
     source: "docs/internals/design/storage.md",
     settings: { keys: 2 },
-    stresses: STOPS,
+    stresses: showsDivergence,
   }, (c) => {
     c.elect();
     c.put("x", "1");

@@ -4,6 +4,7 @@
  * @module
  */
 import { scenario } from "../dsl/scenario.ts";
+import { isClientRequest } from "../report/trace.ts";
 
 export const TIME_SCENARIOS = [
   scenario("clock-years-ahead", {
@@ -21,7 +22,7 @@ export const TIME_SCENARIOS = [
     nodes: 3,
     says: "when the clocks are set back, wall-clock time follows them and elapsed time does not",
     source: "drafty",
-    stresses: /^client \d+ to/,
+    stresses: isClientRequest,
   }, (c) => {
     c.wallClocks.set("ahead");
     c.elect(1);
@@ -35,7 +36,7 @@ export const TIME_SCENARIOS = [
     nodes: 3,
     says: "each entry tells only of the time that has passed since the one before",
     source: "drafty",
-    stresses: /^client \d+ to/,
+    stresses: isClientRequest,
   }, (c) => {
     c.elect(1);
     c.advance(2_000);

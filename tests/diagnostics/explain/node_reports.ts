@@ -2,6 +2,7 @@
  * What nodes report of themselves, as a test wants it: node N is found at 127.0.0.1:900N.
  */
 import type { Configuration, FollowerReport, Member } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import type {
   ClusterReports,
   MissingNode,
@@ -31,7 +32,7 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     type: "StatusResponse",
     node,
     role: "follower",
-    roleReason: "node 1 leads term 3",
+    roleReason: formatRoleReason("leaderFound", 1, 3),
     roleMs: 120_000,
     term: 3,
     leader: 1,
@@ -79,7 +80,7 @@ export function follower(id: number, fields: Partial<FollowerReport> = {}): Foll
 export function leader(fields: Partial<NodeReport> = {}): NodeReport {
   return report(1, {
     role: "leader",
-    roleReason: "2 of 3 votes",
+    roleReason: formatRoleReason("elected", 2, 3),
     leaderSilentMs: 0,
     followers: [follower(2), follower(3)],
     ...fields,
@@ -117,7 +118,7 @@ export function cluster(
 /** A node that has asked who would vote for it. */
 export const ASKING = {
   role: "preCandidate",
-  roleReason: "election timeout",
+  roleReason: formatRoleReason("electionTimeout"),
   leader: 0,
   leaderSilentMs: 0,
 } as const;

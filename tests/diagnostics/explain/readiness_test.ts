@@ -1,7 +1,12 @@
 /** What keeps a node from serving, as `/readyz` says it. */
 import { assertEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { unreadinessOf } from "../../../src/diagnostics/explain/readiness.ts";
 import { follower, leader, member, report, voters } from "./node_reports.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/readiness.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("a node is ready while it leads a majority, or hears from its leader", () => {
   assertEquals(unreadinessOf(leader()), undefined);
@@ -12,26 +17,17 @@ Deno.test("a node is ready while it leads a majority, or hears from its leader",
 });
 
 Deno.test("a node that is not ready says why in one sentence", () => {
-  assertEquals(
-    unreadinessOf(report(2, { leader: 0 })),
-    "node 2 knows no leader: writes and linearizable reads wait for one",
-  );
-  assertEquals(
-    unreadinessOf(report(2, { leaderSilentMs: 2_000 })),
-    "node 2 has not heard from its leader, node 1, for 2.0 s",
-  );
+  golden("no-leader", String(unreadinessOf(report(2, { leader: 0 }))));
+  golden("leader-timeout", String(unreadinessOf(report(2, { leaderSilentMs: 2_000 }))));
   const silent = [2, 3].map((id) => follower(id, { silentMs: 2_000 }));
-  assertEquals(unreadinessOf(leader({ followers: silent })), "node 1 leads, but hears no majority");
-  assertEquals(
-    unreadinessOf(report(3, { writeObstacle: "noSpace" })),
-    "the disk of node 3 is full: it takes no new entries until there is room",
-  );
-  assertEquals(
-    unreadinessOf(report(3, { role: "rejoining", roleReason: "its disk is empty" })),
-    "node 3 takes no part yet, since its disk is empty",
+  golden("no-quorum", String(unreadinessOf(leader({ followers: silent }))));
+  golden("disk-full", String(unreadinessOf(report(3, { writeObstacle: "noSpace" }))));
+  golden(
+    "rejoining",
+    String(unreadinessOf(report(3, { role: "rejoining", roleReason: formatRoleReason("diskEmpty") }))),
   );
   const others = { ...voters(2), members: [member(1), member(2)] };
-  assertEquals(unreadinessOf(report(3, { configuration: others })), "node 3 is no member of its cluster");
+  golden("not-a-member", String(unreadinessOf(report(3, { configuration: others }))));
 });
 
 Deno.test("with long election timeouts, the silence of an idle cluster is no trouble", () => {
@@ -39,25 +35,16 @@ Deno.test("with long election timeouts, the silence of an idle cluster is no tro
   const after = (silentMs: number) => [2, 3].map((id) => follower(id, { silentMs }));
   assertEquals(unreadinessOf(leader({ ...slow, followers: after(4_000) })), undefined);
   assertEquals(unreadinessOf(report(2, { ...slow, leaderSilentMs: 2_000 })), undefined);
-  assertEquals(
-    unreadinessOf(leader({ ...slow, followers: after(10_000) })),
-    "node 1 leads, but hears no majority",
-  );
+  golden("no-quorum", String(unreadinessOf(leader({ ...slow, followers: after(10_000) }))));
 });
 
 Deno.test("a follower that hears its leader is not ready if it cannot learn what is committed", () => {
-  assertEquals(
-    unreadinessOf(report(2, { isOutOfTouch: true })),
-    "node 2 hears its leader, node 1, but is far behind it or is not heard by it",
-  );
+  golden("far-behind", String(unreadinessOf(report(2, { isOutOfTouch: true }))));
 });
 
 Deno.test("a leader that hears all voters is not ready if they store nothing, as with full disks", () => {
   const waiting = { waitingWrites: 1, oldestWriteIndex: 58, lastLogIndex: 58, durableIndex: 58 };
-  assertEquals(
-    unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000 })),
-    "node 1 leads, but no majority has stored entry 58 for 8.0 s",
-  );
+  golden("commit-stalled", String(unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000 }))));
   assertEquals(unreadinessOf(leader({ ...waiting, oldestWriteMs: 2_000 })), undefined);
   assertEquals(unreadinessOf(leader({ ...waiting, oldestWriteMs: 8_000, commitIndex: 58 })), undefined);
   assertEquals(

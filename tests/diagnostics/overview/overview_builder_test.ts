@@ -1,7 +1,12 @@
 /** What people see at a glance of what the nodes have said (src/diagnostics/overview/overview_builder.ts). */
 import { assertEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { follower, leader, report } from "../explain/node_reports.ts";
 import { answer, picture } from "./responses.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/overview_builder.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("a healthy cluster is well, and each node has its place, its role and its log", () => {
   const { verdict, leader: leads, term, nodes, deafness } = picture([
@@ -9,7 +14,8 @@ Deno.test("a healthy cluster is well, and each node has its place, its role and 
     answer(report(2)),
     answer(report(3)),
   ]);
-  assertEquals(verdict, { mood: "well", text: "All is well" });
+  assertEquals(verdict.mood, "well");
+  golden("healthy", verdict.text);
   assertEquals([leads, term, deafness], [1, 3, []]);
   assertEquals(nodes.map(({ node, clientPort, report }) => [node, clientPort, report?.role]), [
     [1, 9001, "leader"],
@@ -31,12 +37,10 @@ Deno.test("a node that does not answer is in the picture, with what is known of 
     answer(leader({ followers: [follower(2), follower(3, { silentMs: 9_000 })] })),
     answer(report(2)),
   ]);
-  assertEquals(verdict, { mood: "uneasy", text: "Node 3 does not answer" });
-  assertEquals([nodes[2]?.report, nodes[2]?.silence, nodes[2]?.member], [
-    null,
-    "nothing listens there",
-    "voter",
-  ]);
+  assertEquals(verdict.mood, "uneasy");
+  golden("unreachable", verdict.text);
+  assertEquals([nodes[2]?.report, nodes[2]?.member], [null, "voter"]);
+  golden("unreachable-reason", String(nodes[2]?.silence));
   assertEquals(deafness, [{ node: 1, to: 3, forMs: 9_000 }]);
 });
 
@@ -52,7 +56,8 @@ Deno.test("both sides of a partition are seen, where both still answer here", ()
     answer(report(2)),
     answer(alone, { traffic: [{ id: 1, ...nothing, silentMs: 2_100 }, { id: 2, ...nothing, silentMs: 90 }] }),
   ]);
-  assertEquals(verdict, { mood: "uneasy", text: "Node 3 does not follow the leader" });
+  assertEquals(verdict.mood, "uneasy");
+  golden("not-following", verdict.text);
   assertEquals(deafness, [{ node: 1, to: 3, forMs: 2_000 }, { node: 3, to: 1, forMs: 2_100 }]);
 });
 
@@ -62,17 +67,24 @@ Deno.test("a follower lags behind what its leader had a moment ago, and not behi
   const now = [busy(200), answer(report(2, { lastLogIndex: 150 })), answer(report(3, { lastLogIndex: 60 }))];
   const { verdict, nodes } = picture(now, { earlier: [busy(100)] });
   assertEquals(nodes.map(({ report }) => report?.lagEntries), [0, 0, 40]);
-  assertEquals(verdict, { mood: "uneasy", text: "Node 3 lags by 40 entries" });
+  assertEquals(verdict.mood, "uneasy");
+  golden("lagging", verdict.text);
 });
 
 Deno.test("without a leader, or with a full disk under it, no writes are taken: that is said first", () => {
   const waiting = [1, 2, 3].map((node) => answer(report(node, { leader: 0 })));
-  assertEquals(picture(waiting).verdict, { mood: "down", text: "Nobody leads" });
-  const empty = answer(report(1, { leader: 0, role: "rejoining", roleReason: "its disk is empty" }));
-  assertEquals(picture([empty]).verdict, { mood: "down", text: "Waiting for all members to start" });
-  assertEquals(picture([]).verdict, { mood: "down", text: "No node answers" });
+  assertEquals(picture(waiting).verdict.mood, "down");
+  golden("no-leader", picture(waiting).verdict.text);
+  const empty = answer(
+    report(1, { leader: 0, role: "rejoining", roleReason: formatRoleReason("diskEmpty") }),
+  );
+  assertEquals(picture([empty]).verdict.mood, "down");
+  golden("bootstrapping", picture([empty]).verdict.text);
+  assertEquals(picture([]).verdict.mood, "down");
+  golden("all-unreachable", picture([]).verdict.text);
   const full = [answer(leader({ writeObstacle: "noSpace" })), answer(report(2)), answer(report(3))];
-  assertEquals(picture(full).verdict, { mood: "down", text: "The disk of the leader, node 1, is full" });
+  assertEquals(picture(full).verdict.mood, "down");
+  golden("leader-disk-full", picture(full).verdict.text);
 });
 
 Deno.test("the verdict does not give one node's obstacle to another", () => {
@@ -81,10 +93,8 @@ Deno.test("the verdict does not give one node's obstacle to another", () => {
     report(2, { writeObstacle: "displacedFiles" }),
     report(3, { writeObstacle: "noSpace" }),
   ];
-  assertEquals(picture(nodes.map((node) => answer(node))).verdict, {
-    mood: "uneasy",
-    text: "Files of node 2 were removed, moved or replaced",
-  });
+  assertEquals(picture(nodes.map((node) => answer(node))).verdict.mood, "uneasy");
+  golden("files-removed", picture(nodes.map((node) => answer(node))).verdict.text);
 });
 
 Deno.test("what happened is one list, with the newest first and what all nodes say once", () => {
@@ -100,11 +110,7 @@ Deno.test("what happened is one list, with the newest first and what all nodes s
     answer(report(2), { events: [event(1_000, "stands", "stands for election in term 2"), members] }),
     answer(report(3)),
   ]);
-  assertEquals(timeline.map(({ text }) => text), [
-    "The cluster counts nodes 1 and 2 as voters, since entry 9.",
-    "Node 1 leads term 3: 2 of 3 votes (nobody led for 231 ms).",
-    "Node 2 stands for election in term 2.",
-  ]);
+  golden("timeline", timeline.map(({ text }) => text));
 });
 
 Deno.test("an empty store has 0 keys, and a state machine that counts nothing has no count", () => {
@@ -124,7 +130,8 @@ Deno.test("all is not well while the leader does not hear a follower that hears 
       answer(report(3, { electionTimeoutMs }), { ageMs: 4_000 }),
     ]);
   const [quick, slow] = [cluster(270), cluster(10_000)];
-  assertEquals(quick.verdict, { mood: "uneasy", text: "Node 1 does not hear node 3" });
+  assertEquals(quick.verdict.mood, "uneasy");
+  golden("one-way-partition", quick.verdict.text);
   assertEquals(quick.nodes.map(({ report }) => report?.isOld), [false, false, true]);
   assertEquals([slow.verdict.mood, slow.deafness, slow.nodes[2]?.report?.isOld], ["well", [], false]);
 });

@@ -3,6 +3,10 @@ import { assert, assertEquals, assertLess, assertMatch } from "@std/assert";
 import { MAX_CONSOLE_TEXT_BYTES } from "../../../packraft/mod.ts";
 import { Consoles, Narrator } from "../../../src/observability/console/mod.ts";
 import { Fixture } from "../../replica/fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/consoles.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 class Visited {
   nowMs = 0;
@@ -52,7 +56,7 @@ Deno.test("news that nobody fetches is bounded, and fits into an answer", () => 
   for (let i = 0; i < 5_000; i++) visited.narrator.tell("€".repeat(2_000));
   const { news } = visited.type(visitor, "");
   assertLess(new TextEncoder().encode(news).length, MAX_CONSOLE_TEXT_BYTES);
-  assertMatch(news, /…\n4000 more lines came too fast to be shown\n$/);
+  golden("overflow", news.slice(news.lastIndexOf("…")));
   assertEquals(visited.type(visitor, "").news, "");
 });
 
@@ -69,7 +73,7 @@ Deno.test("who has not asked for a while is told nothing any more, until he come
   visited.narrator.asked({ luid: "client-request-1" }, { type: "PingRequest" });
   assertMatch(
     visited.type(first, "").news,
-    /^client-request-1 asks: /,
+    /^client-request-1 /,
     "what he had switched on is still on",
   );
 });

@@ -4,6 +4,10 @@ import { MAX_EVENTS, MAX_MEMBERS } from "../../../packraft/mod.ts";
 import { Sightings } from "../../../src/observability/log/activity.ts";
 import type { ReplicaEvent } from "../../../src/replica/mod.ts";
 import { appendRequest, command, voteRequest } from "../../raft/messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/activity.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function elected(term: number): ReplicaEvent {
   return { kind: "role", from: "candidate", to: "leader", term, reason: "2 of 3 votes" };
@@ -46,7 +50,7 @@ Deno.test("the newest events are kept, and none that comes with every write", ()
   }
   const { events } = sightings.report();
   assertEquals(events.length, MAX_EVENTS);
-  assertEquals(events[0]?.text, "leads term 4: 2 of 3 votes");
+  golden("elected", String(events[0]?.text));
 });
 
 Deno.test("a long sentence is cut between two characters, so that it can be sent", () => {

@@ -4,6 +4,10 @@ import type { PeerMessage } from "../../../packraft/mod.ts";
 import { Narrator } from "../../../src/observability/log/message_logger.ts";
 import type { Listener, ServerMessages } from "../../../src/observability/log/message_logger.ts";
 import { appendRequest, appendResponse } from "../../raft/messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/message_logger.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const NOTHING = { log: () => {}, turn: () => "turn-1", nextLuid: () => "peer-message-1" };
 const ASKER = { luid: "client-request-1" };
@@ -45,9 +49,8 @@ Deno.test("what clients ask is told to those who want it, and what they ask by t
   const answers = [...narrator.logResponses(ASKER, [{ type: "PutResponse", index: 3 }])];
   assertEquals(answers, [{ type: "PutResponse", index: 3 }]);
   assertEquals(deaf.heard, []);
-  const told = ["client-request-1 asks: are you there?", "client-request-1 is answered: written at entry 3"];
-  assertEquals(keen.heard, told);
-  assertEquals(lines, told.map((line) => `turn-1 ${line}`));
+  golden("client-messages", keen.heard);
+  assertEquals(lines, keen.heard.map((line) => `turn-1 ${line}`));
 });
 
 Deno.test("where nobody wants to know, answers pass as they are", () => {
@@ -71,8 +74,5 @@ Deno.test("a class sees a client that asks in vain twice, and again when somethi
   for (let times = 0; times < 100; times++) ask();
   narrator.tell("stands for election");
   ask();
-  const question = 'hears from a client: What is "motto", please?';
-  const refusal = "tells a client: I am not the leader. The last leader I heard from is node 3.";
-  const repeat = `${question} (again; repeats are not shown)`;
-  assertEquals(lines, [question, refusal, repeat, "stands for election", question, refusal]);
+  golden("repeated-request", lines);
 });

@@ -1,7 +1,12 @@
 /** What a node makes of its turns and events. */
 import { assertEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { quantileMs } from "../../../src/observability/metrics/histogram.ts";
 import { NodeMetrics } from "../../../src/observability/metrics/mod.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/node_metrics.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 /** A node whose clock stands where the test puts it. */
 class Fixture {
@@ -49,10 +54,10 @@ Deno.test("an election counts once, by a reason that names no node", () => {
   const { metrics } = new Fixture();
   const goes = (from: "follower" | "preCandidate", to: "preCandidate" | "candidate", reason: string) =>
     metrics.tell({ kind: "role", from, to, term: 3, reason });
-  goes("follower", "preCandidate", "election timeout");
+  goes("follower", "preCandidate", formatRoleReason("electionTimeout"));
   goes("preCandidate", "candidate", "2 of 3 likely");
-  goes("follower", "candidate", "node 12 hands over");
-  assertEquals([...metrics.elections], [["election timeout", 1], ["node hands over", 1]]);
+  goes("follower", "candidate", formatRoleReason("transfer", 12));
+  golden("election-reasons", [...metrics.elections].map((entry) => entry.join(": ")));
 });
 
 Deno.test("the last ten minutes are kept in intervals of five seconds", () => {

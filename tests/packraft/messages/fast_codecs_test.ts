@@ -42,6 +42,10 @@ import {
 } from "../../../packraft/mod.ts";
 import { valuesOf } from "../arbitraries.ts";
 import { framed } from "../framed.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import goldenText from "./testdata/fast_codecs.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 /** The schema of a shape, from the general ones alone. */
 function generalOf(shape: Shape): Schema<unknown> {
@@ -292,6 +296,12 @@ Deno.test("writtenOut() does again from the start what the direct codec refuses,
     reader.u8();
     assertEquals(codec.read(reader), value);
   }
-  assertThrows(() => codec.write(new ByteWriter(), { a: 1, b: -1 }), PackraftError, "b: -1 is not");
-  assertThrows(() => codec.read(new ByteReader(Uint8Array.of(1))), PackraftError, "b: 1 B wanted");
+  golden(
+    "write-error",
+    assertThrows(() => codec.write(new ByteWriter(), { a: 1, b: -1 }), PackraftError).message,
+  );
+  golden(
+    "read-error",
+    assertThrows(() => codec.read(new ByteReader(Uint8Array.of(1))), PackraftError).message,
+  );
 });

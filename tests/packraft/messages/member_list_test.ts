@@ -18,6 +18,10 @@ import {
 } from "../../../packraft/mod.ts";
 import { valuesOf } from "../arbitraries.ts";
 import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../vectors.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/member_list.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const MEMBER: Member = {
   id: 1,
@@ -41,9 +45,10 @@ function of(members: readonly Member[]): Membership {
 /** Without a uid: its length, whether the log places the members, and their number. */
 const HEAD_BYTES = 3;
 
-function assertRefused(data: Uint8Array, code: PackraftErrorCode, message: string): void {
+function assertRefused(data: Uint8Array, code: PackraftErrorCode, name: string): void {
   const error = assertThrows(() => decodeMembership(data), PackraftError);
-  assertEquals([error.code, error.message], [code, message]);
+  assertEquals(error.code, code);
+  golden(name, error.message);
 }
 
 /** Lists that may stand in a log: ids from 1, each once, the smallest first. */
@@ -87,24 +92,24 @@ Deno.test("too many members are neither encoded nor decoded", () => {
   assertRefused(
     concat([Uint8Array.of(0, 0, 17), sixteen.subarray(HEAD_BYTES), one]),
     "limitExceeded",
-    "members: list of 17 exceeds 16",
+    "too-many-members",
   );
 });
 
 Deno.test("decodeMembership() refuses ids that do not ascend, a doubled one and 0", () => {
   assertEquals(decodeMembership(encodeMembership(membershipOf(1, 2, 9))), membershipOf(1, 2, 9));
-  assertRefused(encodeMembership(membershipOf(2, 1)), "invalidValue", "member 1 does not follow 2");
-  assertRefused(encodeMembership(membershipOf(1, 3, 2)), "invalidValue", "member 2 does not follow 3");
-  assertRefused(encodeMembership(membershipOf(4, 4)), "invalidValue", "member 4 does not follow 4");
-  assertRefused(encodeMembership(membershipOf(0)), "invalidValue", "member 0 does not follow 0");
-  assertRefused(encodeMembership(membershipOf(0, 1)), "invalidValue", "member 0 does not follow 0");
+  assertRefused(encodeMembership(membershipOf(2, 1)), "invalidValue", "descending-ids");
+  assertRefused(encodeMembership(membershipOf(1, 3, 2)), "invalidValue", "unsorted-ids");
+  assertRefused(encodeMembership(membershipOf(4, 4)), "invalidValue", "duplicate-id");
+  assertRefused(encodeMembership(membershipOf(0)), "invalidValue", "id-zero");
+  assertRefused(encodeMembership(membershipOf(0, 1)), "invalidValue", "id-zero");
 });
 
 Deno.test("decodeMembership() refuses bytes behind the last member", () => {
   const data = encodeMembership(membershipOf(1, 2));
-  assertRefused(concat([data, Uint8Array.of(0)]), "trailingBytes", "members are followed by 1 B");
-  assertRefused(concat([data, data]), "trailingBytes", `members are followed by ${data.length} B`);
-  assertRefused(Uint8Array.of(0, 0, 0, 0, 0), "trailingBytes", "members are followed by 1 B");
+  assertRefused(concat([data, Uint8Array.of(0)]), "trailingBytes", "trailing-byte");
+  assertRefused(concat([data, data]), "trailingBytes", "trailing-list");
+  assertRefused(Uint8Array.of(0, 0, 0, 0, 0), "trailingBytes", "trailing-byte");
 });
 
 Deno.test("decodeMembership() refuses a list that ends early, wherever it does", () => {
@@ -119,7 +124,7 @@ Deno.test("decodeMembership() refuses a list that ends early, wherever it does",
 Deno.test("decodeMembership() refuses a role that is not defined, and says which member's field", () => {
   const data = encodeMembership(membershipOf(1));
   data[data.length - 5] = 2; // behind it come its life, its admission, no endpoints and no levels
-  assertRefused(data, "invalidValue", "members: role: tag 2 is not below 2 (voter, learner)");
+  assertRefused(data, "invalidValue", "unknown-role");
 });
 
 for (const { name, membership, bytes } of MEMBERSHIP_VECTORS) {

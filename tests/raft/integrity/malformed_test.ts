@@ -4,6 +4,7 @@ import { ELECTION_MAX_MS, HEARTBEAT_MS, leaderOf, TestServer } from "../harness.
 import {
   appendRequest,
   appendResponse,
+  assertOnlyIgnored,
   assertReady,
   command,
   eventsOf,
@@ -14,6 +15,10 @@ import {
   voteRequest,
   voteResponse,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/malformed.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const HUGE = Number.MAX_SAFE_INTEGER;
@@ -57,17 +62,17 @@ function stateOf(server: TestServer) {
   });
 }
 
-function assertIgnored(server: TestServer, from: number, message: PeerMessage, reason: string): void {
+function assertIgnored(server: TestServer, from: number, message: PeerMessage, name: string): void {
   const before = stateOf(server);
   const ready = server.receiveDurably(from, message);
-  assertReady(ready, { events: [{ kind: "ignored", from, type: message.type, reason }] });
+  golden(name, assertOnlyIgnored(ready, from, message.type));
   assertEquals(stateOf(server), before);
 }
 
-const MALFORMED: { readonly message: PeerMessage; readonly reason: string }[] = [
+const MALFORMED: { readonly message: PeerMessage; readonly name: string }[] = [
   {
     message: appendRequest({ term: 9, prevLogIndex: 3, prevLogTerm: 2, entries: [command(5, 9)] }),
-    reason: "entry 5 follows entry 3",
+    name: "gap-before-entries",
   },
   {
     message: appendRequest({
@@ -76,7 +81,7 @@ const MALFORMED: { readonly message: PeerMessage; readonly reason: string }[] = 
       prevLogTerm: 2,
       entries: [command(4, 9), command(4, 9)],
     }),
-    reason: "entry 4 follows entry 4",
+    name: "repeated-index",
   },
   {
     message: appendRequest({
@@ -85,7 +90,7 @@ const MALFORMED: { readonly message: PeerMessage; readonly reason: string }[] = 
       prevLogTerm: 2,
       entries: [command(4, 5), command(6, 5)],
     }),
-    reason: "entry 6 follows entry 4",
+    name: "gap-between-entries",
   },
   {
     message: appendRequest({
@@ -94,40 +99,40 @@ const MALFORMED: { readonly message: PeerMessage; readonly reason: string }[] = 
       prevLogTerm: 2,
       entries: [command(4, 5), command(5, 4)],
     }),
-    reason: "term 4 of entry 5 follows term 5",
+    name: "decreasing-term",
   },
   {
     message: appendRequest({ term: 9, prevLogIndex: 3, prevLogTerm: 2, entries: [command(4, 1)] }),
-    reason: "term 1 of entry 4 follows term 2",
+    name: "term-below-previous",
   },
   {
     message: appendRequest({ term: 9, prevLogIndex: 0, entries: [command(1, 0)] }),
-    reason: "entry 1 is of term 0",
+    name: "entry-term-zero",
   },
   {
     message: appendRequest({ term: 9, prevLogIndex: 3, prevLogTerm: 2, entries: [command(4, 10)] }),
-    reason: "term 10 of entry 4 is beyond the leader's 9",
+    name: "entry-term-too-high",
   },
   {
     message: appendRequest({ term: 9, prevLogIndex: 3, prevLogTerm: 10 }),
-    reason: "term 10 of entry 3 is beyond the leader's 9",
+    name: "previous-term-too-high",
   },
-  { message: appendRequest({ term: 0 }), reason: "nobody leads term 0" },
-  { message: voteRequest(0, 9, 9), reason: "nobody stands in term 0" },
-  { message: preVoteRequest(0, 9, 9), reason: "nobody stands in term 0" },
+  { message: appendRequest({ term: 0 }), name: "leader-term-zero" },
+  { message: voteRequest(0, 9, 9), name: "candidate-term-zero" },
+  { message: preVoteRequest(0, 9, 9), name: "candidate-term-zero" },
   {
     message: voteRequest(9, 3, 10),
-    reason: "a log that ends in term 10 is beyond the candidate's term 9",
+    name: "log-term-too-high",
   },
   {
     message: preVoteRequest(9, 3, 10),
-    reason: "a log that ends in term 10 is beyond the candidate's term 9",
+    name: "log-term-too-high",
   },
 ];
 
-for (const { message, reason } of MALFORMED) {
-  Deno.test(`a malformed ${message.type} changes nothing in any role: ${reason}`, () => {
-    for (const server of serversInAllRoles()) assertIgnored(server, 2, message, reason);
+for (const { message, name } of MALFORMED) {
+  Deno.test(`a malformed ${message.type} changes nothing in any role: ${name}`, () => {
+    for (const server of serversInAllRoles()) assertIgnored(server, 2, message, name);
   });
 }
 
@@ -150,7 +155,7 @@ Deno.test("a message of a node that is not a member changes nothing while a lead
   for (const message of WELL_FORMED.filter((message) => !isVote(message))) {
     for (const from of [4, HUGE]) {
       for (const server of serversInAllRoles().filter(hasLeader)) {
-        assertIgnored(server, from, message, "it is no member, and a leader is alive");
+        assertIgnored(server, from, message, "non-member");
       }
     }
   }
@@ -197,7 +202,7 @@ Deno.test("answers of a node that is not a member count for nothing in any role"
 Deno.test("a message that claims to come from the node itself changes nothing: it would vote before its disk has", () => {
   for (const message of WELL_FORMED) {
     for (const server of serversInAllRoles()) {
-      assertIgnored(server, 1, message, "claims to come from this node itself");
+      assertIgnored(server, 1, message, "own-id");
     }
   }
   const alone = new TestServer(1, [1]);
@@ -209,12 +214,11 @@ Deno.test("a message that claims to come from the node itself changes nothing: i
 
 Deno.test("an acknowledgement of what was never sent is ignored", () => {
   const leader = leaderOf(VOTERS, 4, logOf(1, 2, 2));
-  const reason = "answers entries that were never sent";
-  assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: 5 }), reason);
-  assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: LARGE }), reason);
+  assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: 5 }), "unsent-entries");
+  assertIgnored(leader, 2, appendResponse({ term: 4, matchIndex: LARGE }), "unsent-entries");
   const refusal = { term: 4, success: false, conflictIndex: LARGE };
-  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: 5 }), reason);
-  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: LARGE }), reason);
+  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: 5 }), "unsent-entries");
+  assertIgnored(leader, 2, appendResponse({ ...refusal, prevLogIndex: LARGE }), "unsent-entries");
 });
 
 Deno.test("an answer to a round that was never begun is ignored: it would confirm the rounds to come", () => {
@@ -224,7 +228,7 @@ Deno.test("an answer to a round that was never begun is ignored: it would confir
     leader,
     2,
     appendResponse({ term: 4, matchIndex: 1, readRound: 1 }),
-    "answers a round that was never begun",
+    "unknown-read-round",
   );
 });
 
@@ -252,14 +256,7 @@ Deno.test("a request that contradicts a committed entry changes no entry and get
     2,
     appendRequest({ term: 4, prevLogIndex: 1, prevLogTerm: 1, entries: [command(2, 3)] }),
   );
-  assertReady(ready, {
-    events: [{
-      kind: "ignored",
-      from: 2,
-      type: "AppendEntriesRequest",
-      reason: "contradicts the committed entry 2",
-    }],
-  });
+  golden("conflicts-with-committed", assertOnlyIgnored(ready, 2, "AppendEntriesRequest"));
   assertEquals(follower.log, before);
 });
 
@@ -293,7 +290,7 @@ Deno.test("a leader that meets another leader of its own term keeps its log and 
     leader,
     2,
     appendRequest({ term: 4, entries: [noop(1, 4)] }),
-    "two leaders in one term",
+    "two-leaders",
   );
 });
 

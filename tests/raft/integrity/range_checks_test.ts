@@ -1,5 +1,5 @@
 /** Numbers that no cluster can have come to (src/raft/integrity/range_checks.ts). */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
 import { isBelievable, LAST_NUMBER } from "../../../src/raft/integrity/range_checks.ts";
 import { sentenceOfEvent } from "../../../src/observability/log/message_format.ts";
@@ -9,6 +9,7 @@ import { ELECTION_MAX_MS, leaderOf, membersOf, TestServer } from "../harness.ts"
 import {
   appendRequest,
   appendResponse,
+  assertOnlyIgnored,
   eventsOf,
   logOf,
   noop,
@@ -17,6 +18,10 @@ import {
   voteRequest,
   voteResponse,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/range_checks.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const POISON = LAST_NUMBER - 2;
@@ -50,31 +55,30 @@ Deno.test("flipped bits, however many, never carry a number to where a node with
 
 /** One of each kind, with a number that is absurd in each field that has one. */
 const ABSURD: readonly [PeerMessage, string][] = [
-  [appendRequest({ term: POISON }), `its term ${POISON} is absurd: this node is in term 4`],
-  [appendResponse({ term: POISON, requestTerm: 4 }), `its term ${POISON} is absurd: this node is in term 4`],
-  [voteRequest(POISON, 9, 9), `its term ${POISON} is absurd: this node is in term 4`],
-  [voteResponse(POISON), `its term ${POISON} is absurd: this node is in term 4`],
-  [preVoteRequest(POISON, 9, 9), `its term ${POISON} is absurd: this node is in term 4`],
-  [preVoteResponse(POISON, 5), `its term ${POISON} is absurd: this node is in term 4`],
-  [{ type: "TimeoutNowRequest", term: POISON }, `its term ${POISON} is absurd: this node is in term 4`],
-  [voteRequest(5, POISON, 4), `its lastLogIndex ${POISON} is absurd: the log of this node ends with entry 3`],
+  [appendRequest({ term: POISON }), "term"],
+  [appendResponse({ term: POISON, requestTerm: 4 }), "term"],
+  [voteRequest(POISON, 9, 9), "term"],
+  [voteResponse(POISON), "term"],
+  [preVoteRequest(POISON, 9, 9), "term"],
+  [preVoteResponse(POISON, 5), "term"],
+  [{ type: "TimeoutNowRequest", term: POISON }, "term"],
+  [voteRequest(5, POISON, 4), "lastLogIndex"],
   [
     appendRequest({ term: 4, leaderCommit: POISON }),
-    `its leaderCommit ${POISON} is absurd: the log of this node ends with entry 3`,
+    "leaderCommit",
   ],
-  [appendRequest({ term: 4, readRound: POISON }), `its readRound ${POISON} is absurd: nobody counts so far`],
+  [appendRequest({ term: 4, readRound: POISON }), "readRound"],
 ];
 
-for (const [message, reason] of ABSURD) {
-  Deno.test(`an absurd ${message.type} changes nothing, and is told with what it was compared: ${reason}`, () => {
+for (const [message, field] of ABSURD) {
+  Deno.test(`an absurd ${message.type} changes nothing, and is told with what it was compared: ${field}`, () => {
     const server = new TestServer(1, VOTERS, {
       entries: logOf(1, 2, 2),
       hardState: { currentTerm: 4, votedFor: 2 },
     });
     server.receiveDurably(2, appendRequest({ term: 4, prevLogIndex: 3, prevLogTerm: 2, leaderCommit: 2 }));
     const ready = server.receiveDurably(2, message);
-    assertEquals(ready.messages, []);
-    assertEquals(ready.events, [{ kind: "ignored", from: 2, type: message.type, reason }]);
+    golden(field, assertOnlyIgnored(ready, 2, message.type));
     assertEquals([server.view.currentTerm, server.view.leader, server.view.commitIndex], [4, 2, 2]);
   });
 }
@@ -104,7 +108,7 @@ Deno.test("a cluster in which one node's term was damaged goes on without it, an
   assertEquals(told.map(([by, event]) => [by, event.by]), [[3, leader]], "once, though it hears heartbeats");
   assert(
     cluster.eventsOf("ignored").some(([by, { from, reason }]) =>
-      by !== 3 && from === 3 && reason.includes("absurd")
+      by !== 3 && from === 3 && reason.includes(`${cluster.server(3).view.currentTerm}`)
     ),
   );
 });
@@ -117,10 +121,10 @@ Deno.test("at the last term a server stands for no election, says so once, and f
     events.push(...server.settle().events);
   }
   assertEquals(events, [{ kind: "atEnd", what: "term" }]);
-  assertStringIncludes(sentenceOfEvent({ kind: "atEnd", what: "term" }), "nobody can be elected any more");
+  golden("last-term", sentenceOfEvent({ kind: "atEnd", what: "term" }));
   server.receiveDurably(2, appendRequest({ term: LAST_NUMBER, entries: [noop(1, 1)], leaderCommit: 1 }));
   const ready = server.receiveDurably(2, { type: "TimeoutNowRequest", term: LAST_NUMBER });
-  assertEquals(eventsOf(ready, "ignored").map(({ reason }) => reason), ["may not stand"]);
+  golden("cannot-campaign", eventsOf(ready, "ignored").map(({ reason }) => reason));
   assertEquals([server.view.role, server.view.currentTerm], ["follower", LAST_NUMBER]);
 });
 

@@ -1,7 +1,12 @@
 import { assert, assertEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, TestServer } from "../harness.ts";
 import { assertReady, noop, preVoteResponse, toEach, voteRequest, voteResponse } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/cluster_size.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 for (const size of [1, 2, 3, 4, 5, 7]) {
   const tolerated = Math.floor((size - 1) / 2);
@@ -92,15 +97,27 @@ Deno.test("alone, a server elects itself at once and commits when its own disk h
   assertReady(server.take(), {
     persist: { sequence: 1, hardState: { currentTerm: 1, votedFor: 1 }, entries: [] },
     events: [
-      { kind: "role", from: "follower", to: "preCandidate", term: 0, reason: "election timeout" },
-      { kind: "role", from: "preCandidate", to: "candidate", term: 1, reason: "1 of 1 votes likely" },
+      {
+        kind: "role",
+        from: "follower",
+        to: "preCandidate",
+        term: 0,
+        reason: formatRoleReason("electionTimeout"),
+      },
+      {
+        kind: "role",
+        from: "preCandidate",
+        to: "candidate",
+        term: 1,
+        reason: formatRoleReason("preVoteWon", 1, 1),
+      },
     ],
   });
   server.finishWrite();
   assertReady(server.take(), {
     persist: { sequence: 2, hardState: undefined, entries: [noop(1, 1)] },
     events: [
-      { kind: "role", from: "candidate", to: "leader", term: 1, reason: "1 of 1 votes" },
+      { kind: "role", from: "candidate", to: "leader", term: 1, reason: formatRoleReason("elected", 1, 1) },
       { kind: "leader", term: 1, leader: 1 },
     ],
   });
@@ -142,11 +159,8 @@ Deno.test("two servers that stand at the same time do not split the votes: the s
   cluster.run();
   assertEquals(cluster.leaders, [1]);
   assertEquals(cluster.alive.map(({ view }) => [view.currentTerm, view.votedFor]), [[1, 1], [1, 1]]);
-  assertEquals(
-    cluster.eventsOf("role").filter(([id]) => id === 2).map(([, { to, reason }]) => [to, reason]),
-    [
-      ["preCandidate", "election timeout"],
-      ["follower", "node 1 stands too, and comes first"],
-    ],
+  golden(
+    "tie-break",
+    cluster.eventsOf("role").filter(([id]) => id === 2).map(([, { to, reason }]) => `${to}: ${reason}`),
   );
 });

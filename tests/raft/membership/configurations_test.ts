@@ -6,6 +6,10 @@ import type { Entry } from "../../../src/raft/mod.ts";
 import { membersOf, TestServer } from "../harness.ts";
 import { addressOf, membersAt, membersEntry, shown } from "../members.ts";
 import { appendRequest, command, eventsOf, logOf, noop } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/configurations.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const CODEC = { encode: encodeMembership, decode: decodeMembership };
@@ -189,8 +193,6 @@ Deno.test("an entry whose members cannot be read is dropped with its request, be
     1,
     appendRequest({ term: 9, prevLogIndex: 1, prevLogTerm: 1, entries }),
   );
-  assertEquals(eventsOf(ready, "ignored").map(({ reason }) => reason), [
-    "the members of entry 2 cannot be read",
-  ]);
+  golden("undecodable-members", eventsOf(ready, "ignored").map(({ reason }) => reason));
   assertEquals([server.view.currentTerm, server.view.lastLogIndex], [2, 1]);
 });

@@ -15,6 +15,7 @@ import { addressOf, deregister, move, register, shown } from "../members.ts";
 import {
   appendRequest,
   appendResponse,
+  assertOnlyIgnored,
   assertReady,
   eventsOf,
   logOf,
@@ -24,6 +25,10 @@ import {
   voteRequest,
   voteResponse,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/learners.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const WITH_LEARNERS = { configuration: membersOf(VOTERS, [4, 5]) };
@@ -100,9 +105,7 @@ Deno.test("a learner does not stand because it is told to", () => {
   const learner = new TestServer(4, VOTERS, WITH_LEARNERS);
   learner.receiveDurably(2, appendRequest({ term: 1 }));
   const ready = learner.receiveDurably(2, { type: "TimeoutNowRequest", term: 1 });
-  assertReady(ready, {
-    events: [{ kind: "ignored", from: 2, type: "TimeoutNowRequest", reason: "may not stand" }],
-  });
+  golden("cannot-campaign", assertOnlyIgnored(ready, 2, "TimeoutNowRequest"));
 });
 
 Deno.test("a learner that has all within an election timeout becomes a voter by itself, and counts from then on", () => {

@@ -1,5 +1,5 @@
 /** Changes of the members: what is taken and what is refused (src/raft/membership/membership.ts). */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { Member } from "../../../packraft/mod.ts";
 import type { MemberAddress, MemberChange, Ready } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
@@ -13,7 +13,11 @@ import {
   TestServer,
 } from "../harness.ts";
 import { addressOf, deregister, membersAt, membersEntry, move, register, shown } from "../members.ts";
-import { appendRequest, appendResponse, assertReady, eventsOf, noop, sentOf } from "../messages.ts";
+import { appendRequest, appendResponse, assertOnlyIgnored, eventsOf, noop, sentOf } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/membership.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 
@@ -157,55 +161,27 @@ Deno.test("a member is found where a committed configuration has it, or where it
 Deno.test("a change that makes no sense is refused before it reaches the log, with the reason and the way out", () => {
   const leader = settledLeader();
   const at = (port: number, host = "127.0.0.1") => ({ host, peerPort: port, clientPort: port + 1 });
-  const refusals: [MemberChange, string][] = [
-    [
-      register(2, at(700)),
-      "node 2 is a member already, at 127.0.0.1:8002:9002; give another id, or move it",
-    ],
-    [register(0), "0 is not an id; give a whole number from 1"],
-    [
-      register(4, addressOf(2)),
-      "127.0.0.1:8002:9002 is taken: node 2 is at 127.0.0.1:8002:9002; give other ports",
-    ],
-    [
-      register(4, { host: "127.0.0.1", peerPort: 9003, clientPort: 77 }),
-      "127.0.0.1:9003:77 is taken: node 3 is at 127.0.0.1:8003:9003; give other ports",
-    ],
-    [
-      register(4, { ...addressOf(2), host: "LocalHost" }),
-      "LocalHost:8002:9002 is taken: node 2 is at 127.0.0.1:8002:9002; give other ports",
-    ],
-    ...[
-      { ...at(5), host: "" },
-      { ...at(5), peerPort: 0 },
-      { ...at(5), clientPort: 0 },
-      { ...at(5), clientPort: 5 },
-    ].map((address): [MemberChange, string] => [
-      register(4, address),
-      `${address.host}:${address.peerPort}:${address.clientPort} is not an address; ` +
-      "give HOST:PEER:CLIENT with two different ports",
-    ]),
-    ...["0.0.0.0", "::", "0", "0:0:0:0:0:0:0:0", "::ffff:0.0.0.0"].flatMap(
-      (host): [MemberChange, string][] => {
-        const shown = host.includes(":") ? `[${host}]:5:6` : `${host}:5:6`;
-        const reason = `${shown} is every address of a machine, so that each node would find itself there; ` +
-          "give the one at which the others find it";
-        return [[register(4, at(5, host)), reason], [move(2, at(5, host)), reason]];
-      },
+  const invalid = [
+    register(2, at(700)),
+    register(0),
+    register(4, addressOf(2)),
+    register(4, { host: "127.0.0.1", peerPort: 9003, clientPort: 77 }),
+    register(4, { ...addressOf(2), host: "LocalHost" }),
+    ...[{ host: "" }, { peerPort: 0 }, { clientPort: 0 }, { clientPort: 5 }].map((field) =>
+      register(4, { ...at(5), ...field })
     ),
-    [deregister(4), "node 4 is not a member; the members are 1, 2, 3"],
-    [move(4, at(5)), "node 4 is not a member; the members are 1, 2, 3"],
-    [move(2, addressOf(2)), "node 2 is at 127.0.0.1:8002:9002 already"],
-    [
-      move(2, addressOf(3)),
-      "127.0.0.1:8003:9003 is taken: node 3 is at 127.0.0.1:8003:9003; give other ports",
-    ],
-    [
-      move(2, { ...at(5, "::1"), clientPort: 5 }),
-      "[::1]:5:5 is not an address; give HOST:PEER:CLIENT with two different ports",
-    ],
+    ...["0.0.0.0", "::", "0", "0:0:0:0:0:0:0:0", "::ffff:0.0.0.0"].flatMap((
+      host,
+    ) => [register(4, at(5, host)), move(2, at(5, host))]),
+    deregister(4),
+    move(4, at(5)),
+    move(2, addressOf(2)),
+    move(2, addressOf(3)),
+    move(2, { ...at(5, "::1"), clientPort: 5 }),
   ];
-  for (const [change, reason] of refusals) assertEquals(refusal(leader, change), `badRequest: ${reason}`);
+  const errors = invalid.map((change) => String(refusal(leader, change)));
+  for (const error of errors) assertStringIncludes(error, "badRequest: ");
+  golden("invalid-changes", errors);
   assertEquals(
     refusal(leader, register(4, at(8001, "other"))),
     undefined,
@@ -221,19 +197,13 @@ Deno.test("a member may keep one of its ports when it moves", () => {
 
 Deno.test("the last voter cannot be removed, whoever learns from it; a learner can", () => {
   const alone = settledLeader([1], [2]);
-  assertEquals(
-    refusal(alone, deregister(1)),
-    "badRequest: node 1 is the last voter; a cluster cannot do without one",
-  );
+  golden("last-voter", String(refusal(alone, deregister(1))));
   assertEquals(refusal(alone, deregister(2)), undefined);
 });
 
 Deno.test("the number of members is bounded", () => {
   const leader = settledLeader(VOTERS, [4, 5, 6, 7, 8]);
-  assertEquals(
-    refusal(leader, register(9)),
-    "badRequest: the cluster has 8 members, and at most 8 are possible; deregister one first",
-  );
+  golden("too-many-members", String(refusal(leader, register(9))));
   assertEquals(refusal(leader, deregister(8)), undefined);
   acknowledge(leader, 2);
   assertEquals(refusal(leader, register(9)), undefined);
@@ -247,10 +217,10 @@ Deno.test("section 6: one change at a time: the next is refused until the last i
   const leader = settledLeader();
   assertEquals(refusal(leader, register(4)), undefined);
   for (const change of [register(5), deregister(2), move(2, { ...addressOf(2), host: "new" })]) {
-    assertEquals(refusal(leader, change), "busy: the change of entry 2 is not committed yet");
+    golden("change-pending", String(refusal(leader, change)));
   }
   acknowledge(leader, 4);
-  assertEquals(refusal(leader, register(5)), "busy: the change of entry 2 is not committed yet");
+  golden("change-pending", String(refusal(leader, register(5))));
   acknowledge(leader, 3);
   assertEquals(refusal(leader, register(5)), undefined);
 });
@@ -258,17 +228,16 @@ Deno.test("section 6: one change at a time: the next is refused until the last i
 Deno.test("while a change is under way nobody is refused for good because of it: it may be rolled back", () => {
   const leader = settledLeader();
   assertEquals(refusal(leader, register(4)), undefined);
-  assertEquals(refusal(leader, register(4)), "busy: the change of entry 2 is not committed yet");
+  golden("change-pending", String(refusal(leader, register(4))));
   acknowledge(leader, 2);
-  assertEquals(refusal(leader, register(4))?.startsWith("badRequest: node 4 is a member already"), true);
+  golden("already-a-member", String(refusal(leader, register(4))));
 });
 
 Deno.test("a new leader changes nothing before it has committed an entry of its own term", () => {
   const leader = leaderOf(VOTERS, 2, [noop(1, 1)]);
-  const reason = "busy: this leader is new and has committed nothing yet";
-  assertEquals(refusal(leader, register(4)), reason);
+  golden("new-leader", String(refusal(leader, register(4))));
   acknowledge(leader, 2, 1); // an entry of an earlier term is on a majority, and says nothing
-  assertEquals(refusal(leader, register(4)), reason);
+  golden("new-leader", String(refusal(leader, register(4))));
   acknowledge(leader, 2);
   assertEquals(refusal(leader, register(4)), undefined);
 });
@@ -276,7 +245,7 @@ Deno.test("a new leader changes nothing before it has committed an entry of its 
 Deno.test("a change that an earlier leader left uncommitted is committed with the new leader's no-op, and only then the next begins", () => {
   const leader = leaderOf(VOTERS, 3, [noop(1, 1), membersEntry(2, 2, VOTERS, [4])]);
   assertEquals(shown(leader.view.configuration), "1 2 3 4?");
-  assertEquals(refusal(leader, deregister(4)), "busy: this leader is new and has committed nothing yet");
+  golden("new-leader", String(refusal(leader, deregister(4))));
   acknowledge(leader, 2);
   assertEquals(refusal(leader, deregister(4)), undefined);
 });
@@ -288,11 +257,8 @@ Deno.test("a voter is not removed if those who would be left and answer are no m
     leader.settle();
     acknowledge(leader, 2);
   }
-  const without = (id: number, left: string) =>
-    `failedPrecondition: without node ${id} there would be no majority that answers: ` +
-    `of nodes ${left} nothing is heard from 3`;
-  assertEquals(refusal(leader, deregister(2)), without(2, "1, 3"));
-  assertEquals(refusal(leader, deregister(1)), without(1, "2, 3"), "nor the leader itself");
+  golden("follower-needed-for-quorum", String(refusal(leader, deregister(2))));
+  golden("leader-needed-for-quorum", String(refusal(leader, deregister(1))));
   assertEquals(refusal(leader, deregister(3)), undefined, "the silent one may go");
 });
 
@@ -375,14 +341,14 @@ Deno.test("acknowledgements of one that is no member count for nothing, and are 
   leader.propose(1);
   leader.settle();
   for (const from of [4, 5]) {
-    assertReady(leader.receiveDurably(from, appendResponse({ term: 2, matchIndex: 2, prevLogIndex: 1 })), {
-      events: [{
-        kind: "ignored",
+    golden(
+      "non-member",
+      assertOnlyIgnored(
+        leader.receiveDurably(from, appendResponse({ term: 2, matchIndex: 2, prevLogIndex: 1 })),
         from,
-        type: "AppendEntriesResponse",
-        reason: "it is no member, and a leader is alive",
-      }],
-    });
+        "AppendEntriesResponse",
+      ),
+    );
   }
   assertEquals(leader.view.commitIndex, 1);
 });

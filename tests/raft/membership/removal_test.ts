@@ -1,6 +1,7 @@
 /** How a member leaves: the leader itself, another, one that was not there (src/raft/membership/removal.ts). */
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import {
   acknowledge,
@@ -25,6 +26,10 @@ import {
   voteRequest,
   voteResponse,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/removal.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const FAREWELL_MS = 10 * ELECTION_MAX_MS;
@@ -87,7 +92,7 @@ Deno.test("with the commit of its removal it steps down for good, tells the othe
   const ready = acknowledge(leader, 2, 3);
   assertEquals(eventsOf(ready, "role").map(({ to, reason }) => [to, reason]), [[
     "follower",
-    "was removed by entry 2",
+    formatRoleReason("removed", 2),
   ]]);
   assertEquals(eventsOf(ready, "removed"), [{ kind: "removed", index: 2 }]);
   assertEquals(sentOf(ready, "TimeoutNowRequest"), [{
@@ -347,9 +352,7 @@ Deno.test("a removed server that stands learns from the first refusal that it wa
   removed.settle();
   const ready = removed.receiveDurably(1, removedAt(7));
   assertEquals(eventsOf(ready, "removed"), []);
-  assertEquals(eventsOf(ready, "role").map(({ to, reason }) => [to, reason]), [
-    ["follower", "node 1 says that it was removed by entry 7"],
-  ]);
+  golden("removal-notice", eventsOf(ready, "role").map(({ to, reason }) => `${to}: ${reason}`));
   removed.waitForWake();
   assertEquals(removed.settle().messages, []);
   removed.waitForWake();

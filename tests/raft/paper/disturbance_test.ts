@@ -1,4 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, TestServer } from "../harness.ts";
 import {
@@ -199,7 +200,7 @@ Deno.test("thesis §6.2 a leader that hears from no majority for an election tim
   const ready = leader.settle();
   assertEquals(leader.view.role, "follower");
   assertEquals([leader.view.currentTerm, leader.view.leader], [2, 0]);
-  assertEquals(eventsOf(ready, "role").map(({ reason }) => reason), ["heard from 2 of 5 voters"]);
+  assertEquals(eventsOf(ready, "role").map(({ reason }) => reason), [formatRoleReason("quorumLost", 2, 5)]);
   assertEquals(ready.refused, [{ token: 7, reason: "leadershipLost" }]);
 });
 

@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { type Packet, TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, ELECTION_MIN_MS, leaderOf, TestServer } from "../harness.ts";
 import {
@@ -47,7 +48,13 @@ Deno.test("§5.2 a follower that hears nothing for its election timeout asks aro
   server.wait(1);
   assertReady(server.take(), {
     messages: toEach([2, 3], preVoteRequest(3, 3, 2)),
-    events: [{ kind: "role", from: "follower", to: "preCandidate", term: 2, reason: "election timeout" }],
+    events: [{
+      kind: "role",
+      from: "follower",
+      to: "preCandidate",
+      term: 2,
+      reason: formatRoleReason("electionTimeout"),
+    }],
   });
   assertReady(server.receive(2, preVoteResponse(2, 3)), {
     persist: { sequence: 1, hardState: { currentTerm: 3, votedFor: 1 }, entries: [] },
@@ -56,7 +63,7 @@ Deno.test("§5.2 a follower that hears nothing for its election timeout asks aro
       from: "preCandidate",
       to: "candidate",
       term: 3,
-      reason: "2 of 3 votes likely",
+      reason: formatRoleReason("preVoteWon", 2, 3),
     }],
   });
   server.finishWrite();
@@ -72,7 +79,7 @@ Deno.test("§5.2 a candidate with the votes of a majority leads, and says so to 
     ),
     persist: { sequence: 2, hardState: undefined, entries: [noop(3, 3)] },
     events: [
-      { kind: "role", from: "candidate", to: "leader", term: 3, reason: "2 of 3 votes" },
+      { kind: "role", from: "candidate", to: "leader", term: 3, reason: formatRoleReason("elected", 2, 3) },
       { kind: "leader", term: 3, leader: 1 },
     ],
   });

@@ -4,6 +4,7 @@ import { ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, TestServer } from "../harness.
 import {
   appendRequest,
   appendResponse,
+  assertOnlyIgnored,
   assertReady,
   command,
   eventsOf,
@@ -12,6 +13,10 @@ import {
   sentOf,
   toEach,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/replication.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 
@@ -202,9 +207,14 @@ Deno.test("§5.3 a leader never removes or overwrites entries of its own log", (
   const leader = leaderOf(VOTERS, 4, logOf(1, 2, 3));
   const before = leader.log;
   for (const entries of [[], [command(1, 4)], [command(1, 1), command(2, 4)]]) {
-    assertReady(leader.receiveDurably(2, appendRequest({ term: 4, entries })), {
-      events: [{ kind: "ignored", from: 2, type: "AppendEntriesRequest", reason: "two leaders in one term" }],
-    });
+    golden(
+      "two-leaders",
+      assertOnlyIgnored(
+        leader.receiveDurably(2, appendRequest({ term: 4, entries })),
+        2,
+        "AppendEntriesRequest",
+      ),
+    );
     assertEquals(leader.log, before);
   }
 });

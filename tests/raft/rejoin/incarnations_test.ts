@@ -22,6 +22,10 @@ import {
   sentOf,
   voteResponse,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/incarnations.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const ROUND = 77;
@@ -211,9 +215,7 @@ Deno.test("an earlier life is not listened to, and told that it has forgotten so
   assertEquals(ready.messages.map(({ to, message }) => [to, message]), [
     [3, { type: "LifeNotice", term: 1, life: 2, hasForgotten: false }],
   ]);
-  assertEquals(eventsOf(ready, "ignored").map(({ reason }) => reason), [
-    "is of life 0, and that node has begun anew with entry 2",
-  ]);
+  golden("old-incarnation", eventsOf(ready, "ignored").map(({ reason }) => reason));
 });
 
 Deno.test("as long as its new life may yet be gone from the log, nobody is told to forget anything", () => {
@@ -298,9 +300,7 @@ Deno.test("whoever hears that it has begun anew since takes no part any more, an
     assertEquals(server.receiveDurably(9, notice(99)).events.length > 0, true);
   }
   const server = new TestServer(1, VOTERS, { hardState, entries });
-  assertEquals(eventsOf(server.receiveDurably(9, notice(99)), "ignored").map(({ reason }) => reason), [
-    "it is no member",
-  ]);
+  golden("non-member", eventsOf(server.receiveDurably(9, notice(99)), "ignored").map(({ reason }) => reason));
 });
 
 Deno.test("a directory older than the membership of its leader is told by that one all the same", () => {

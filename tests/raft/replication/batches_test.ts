@@ -6,6 +6,10 @@ import type { Entry } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import { TestServer } from "../harness.ts";
 import { appendRequest, appendResponse, command, eventsOf, sentOf } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/batches.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function batch(index: number, term: number, count: number): Entry {
   return { ...command(index, term), count, data: new Uint8Array(count * 5) };
@@ -48,7 +52,7 @@ Deno.test("what would part a batch is refused: a leader that has its index and t
   const follower = new TestServer(2, [1, 2, 3], { entries: [batch(1, 1, 4)] });
   const parting = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 1, entries: [command(3, 2)] });
   const ready = follower.receiveDurably(1, parting);
-  assertEquals(eventsOf(ready, "ignored")[0]?.reason, "would part the batch that has entry 3");
+  golden("split-batch", String(eventsOf(ready, "ignored")[0]?.reason));
   assertEquals(follower.log, [batch(1, 1, 4)]);
 });
 
@@ -80,7 +84,7 @@ Deno.test("more commands than there are bytes are no batch", () => {
   const follower = new TestServer(2, [1, 2, 3]);
   const entries = [{ ...batch(1, 1, 3), count: 60_000 }];
   const ready = follower.receiveDurably(1, appendRequest({ term: 1, entries }));
-  assertEquals(eventsOf(ready, "ignored")[0]?.reason, "entry 1 of 15 B cannot hold 60000 commands");
+  golden("impossible-count", String(eventsOf(ready, "ignored")[0]?.reason));
 });
 
 Deno.test("BatchWriter gives a single command without a length, and memory of its own to each entry", () => {

@@ -6,6 +6,7 @@ import { ELECTION_MIN_MS, HEARTBEAT_MS, leaderOf, membersOf, TestServer } from "
 import {
   appendRequest,
   appendResponse,
+  assertOnlyIgnored,
   assertReady,
   command,
   logOf,
@@ -13,6 +14,10 @@ import {
   sentOf,
   termsOf,
 } from "../messages.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/snapshots.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 
@@ -357,11 +362,6 @@ Deno.test("an answer to a piece that tells of a round that was never begun is ig
   const leader = leaderWithSnapshot();
   refuseProbe(leader);
   const ready = leader.receive(3, installResponse({ installed: true, readRound: 1 }));
-  assertEquals(ready.events, [{
-    kind: "ignored",
-    from: 3,
-    type: "InstallSnapshotResponse",
-    reason: "answers a round that was never begun",
-  }]);
+  golden("unknown-read-round", assertOnlyIgnored(ready, 3, "InstallSnapshotResponse"));
   assertEquals(leader.view.progress?.get(3)?.matchIndex, 0);
 });

@@ -2,11 +2,15 @@
  * What docs/protocol.md says of refusals, and of the numbers of writes, to whoever writes a client: each row and each
  * rule is brought about in a replica.
  */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import type { ClientRequestOf } from "../../../packraft/mod.ts";
 import { rowsOf } from "../../packraft/protocol_document.ts";
 import { Fixture } from "../fixture.ts";
 import { appendRequest } from "../options.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/rejections.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const KEY = new TextEncoder().encode("k");
 
@@ -174,7 +178,7 @@ Deno.test("a write whose answeredUpTo is not below its sequence is refused by an
       const answer = fixture.ask("asked", write(sequence, answeredUpTo));
       assertEquals(fixture.outcome("asked"), "badRequest notDone");
       const message = answer?.type === "ErrorResponse" ? answer.message : "";
-      assertStringIncludes(message, sequence === 0 ? "sequence is 0" : `answeredUpTo is ${answeredUpTo}`);
+      golden(`sequence-${sequence}-acknowledged-${answeredUpTo}`, message);
     }
     assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
   }

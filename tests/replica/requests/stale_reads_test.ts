@@ -6,6 +6,10 @@ import type { Entry } from "../../../src/raft/mod.ts";
 import { DivergedError } from "../../../src/replica/mod.ts";
 import { Fixture } from "../fixture.ts";
 import { acknowledgement, appendRequest } from "../options.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/stale_reads.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
 const encoder = new TextEncoder();
@@ -190,7 +194,8 @@ Deno.test("a node that is told that its state is wrong ends, with exit code 5, b
     2,
     appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongHash: shown.stateHash }),
   );
-  const error = assertThrows(() => fixture.replica.flush(), DivergedError, "since entry 1");
+  const error = assertThrows(() => fixture.replica.flush(), DivergedError);
+  golden("diverged", error.message);
   assertEquals([error.code, error.index, fixture.did], ["diverged", 1, []]);
 });
 
@@ -247,10 +252,7 @@ Deno.test("a leader of two that differ ends too, and says that either directory 
   }
   assert(thrown instanceof DivergedError);
   assertEquals(thrown.fault, "machine");
-  assert(
-    /node 2 differ since entry 1, and no majority says which is wrong/.test(thrown.message),
-    thrown.message,
-  );
+  golden("disputed", thrown.message);
   assert(!/empty|delete|remove|--rejoin|--new-cluster/.test(thrown.message), thrown.message);
 });
 

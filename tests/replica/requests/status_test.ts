@@ -1,6 +1,7 @@
 /** What a node tells of itself and of the others when it is asked to explain (src/replica/requests/status.ts). */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponseOf, encodePacket, type VoteRefusal } from "../../../packraft/mod.ts";
+import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
 import { buildStatus } from "../../../src/replica/requests/status.ts";
 import { NO_HOST } from "../../../src/replica/requests/responses.ts";
@@ -31,7 +32,7 @@ Deno.test("a node that has just started says so, and that it knows no leader", (
     type: "StatusResponse",
     node: 1,
     role: "follower",
-    roleReason: "it has just started",
+    roleReason: formatRoleReason("started"),
     roleMs: 0,
     term: 0,
     leader: 0,
@@ -109,7 +110,7 @@ Deno.test("a node that stands says what each voter has answered, and why it was 
   answer(2, "none");
   answer(3, "logBehind");
   const { role, roleReason, leader, votes } = explain(fixture);
-  assertEquals([role, roleReason, leader], ["preCandidate", "election timeout", 0]);
+  assertEquals([role, roleReason, leader], ["preCandidate", formatRoleReason("electionTimeout"), 0]);
   assertEquals(votes, [
     { id: 2, answer: "granted", refusal: "none" },
     { id: 3, answer: "refused", refusal: "logBehind" },
@@ -124,7 +125,7 @@ Deno.test("a leader says why it leads, what each follower has, and how long it h
   fixture.receive(2, acknowledgement(1, 1));
   fixture.wait(20);
   const { role, roleReason, roleMs, leader, followers } = explain(fixture);
-  assertEquals([role, roleReason, roleMs, leader], ["leader", "2 of 3 votes", 30, 1]);
+  assertEquals([role, roleReason, roleMs, leader], ["leader", formatRoleReason("elected", 2, 3), 30, 1]);
   assertEquals(followers, [
     { id: 2, role: "voter", mode: "replicate", matchIndex: 1, silentMs: 20 },
     { id: 3, role: "voter", mode: "probe", matchIndex: 0, silentMs: 30 },

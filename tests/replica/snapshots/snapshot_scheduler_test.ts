@@ -1,11 +1,15 @@
 /** A replica whose own snapshot is damaged, and which has no room for another. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { SnapshotWork } from "../../../src/replica/snapshots/snapshot_scheduler.ts";
 import { StorageBlockedError } from "../../../src/storage/errors.ts";
 import { FileSystemError } from "../../../src/storage/file_system.ts";
 import { forgetfulStorage } from "../memory_storage.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/snapshot_scheduler.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("a snapshot that is known to be damaged is not given as the answer, and people are warned", () => {
   const snapshot = { index: 7, term: 1, totalBytes: 10, checksum: 1 };
@@ -32,8 +36,5 @@ Deno.test("a snapshot that is known to be damaged is not given as the answer, an
   assertEquals(work.warnings, [], "nothing has failed yet");
   work.request("after", 0);
   assertEquals(answers, ["SnapshotResponse", "ErrorResponse"]);
-  assertMatch(
-    work.warnings.join(),
-    /^its snapshot is damaged, and it could not take another: .*No space left/,
-  );
+  golden("replacement-failed", work.warnings.join());
 });

@@ -9,6 +9,10 @@ import { DataDirectory } from "../../../src/storage/data_directory.ts";
 import { appendRequest, noop } from "../../raft/messages.ts";
 import { forgetfulStorage } from "../memory_storage.ts";
 import { configurationOf, raftOptionsOf } from "../options.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import goldenText from "./testdata/snapshots.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, goldenText);
 
 const encoder = new TextEncoder();
 const PATH = "/data";
@@ -390,7 +394,7 @@ Deno.test("a snapshot that is not what was announced is refused, told, and asked
   }
   assertEquals(node.replica.view().lastApplied, 0);
   assert(node.told.includes("snapshotRefused"));
-  assert(node.replica.status().warnings?.[0]?.startsWith("it could not take the snapshot"));
+  golden("install-failed", String(node.replica.status().warnings?.[0]));
   for (const piece of pieces) node.receive(2, piece);
   assertEquals([node.replica.view().lastApplied, node.replica.status().warnings], [101, undefined]);
 });
@@ -473,6 +477,7 @@ Deno.test("a configuration with other members than the snapshot's is refused, wi
   node.ask("snapshot", { type: "SnapshotRequest" });
   node.work();
   node.voters = [1, 2];
-  const error = assertThrows(() => node.restart(), MembersError, "the configuration has nodes 1, 2, and");
+  const error = assertThrows(() => node.restart(), MembersError);
+  golden("members-mismatch", error.message);
   assertEquals([error.code, error.members, error.configured], ["otherMembers", [1], [1, 2]]);
 });

@@ -2,6 +2,10 @@ import { assertEquals, assertThrows } from "@std/assert";
 import type { Command } from "../../../src/kv/mod.ts";
 import { ReadJudge } from "../../../src/sim/checkers/read_checker.ts";
 import { Violation } from "../../../src/sim/checkers/violation.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/read_checker.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const encoder = new TextEncoder();
 const KEY = encoder.encode("k");
@@ -60,9 +64,11 @@ Deno.test("ReadJudge wants the value that was there after the entry that is name
 
 Deno.test("ReadJudge says what is missing, and for how long", () => {
   const answer = { type: "GetResponse", found: true, value: encoder.encode("a"), appliedIndex: 1 } as const;
-  assertThrows(
-    () => judge().judge(3, KEY.toHex(), { ...answer, isAgeKnown: true, ageMs: 5 }, 100),
-    Violation,
-    "node 3 says that it lacks no write older than 5 ms; it has applied up to entry 1, and entry 4 was answered 60 ms before",
+  golden(
+    "understated-age",
+    assertThrows(
+      () => judge().judge(3, KEY.toHex(), { ...answer, isAgeKnown: true, ageMs: 5 }, 100),
+      Violation,
+    ).message,
   );
 });

@@ -39,7 +39,7 @@ Deno.test("EventList.putBack() restores what was, last taken first", () => {
   assertEquals(beforeAnyReturn(list), [2]);
   list.remove(2);
   assertEquals(beforeAnyReturn(list), []);
-  assertThrows(() => list.firstToReturn, RangeError, "empty");
+  assertThrows(() => list.firstToReturn, RangeError);
   list.putBack(2);
   assertEquals(beforeAnyReturn(list), [2]);
   list.putBack(1);

@@ -1,5 +1,9 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { HistoryRecorder } from "../../../src/sim/linearizability/history.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/history.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 Deno.test("operations() shows calls and answers numbered by one counter, in the order of the calls", () => {
   const history = new HistoryRecorder();
@@ -44,9 +48,9 @@ Deno.test("complete() and drop() refuse an id that waits for no answer", () => {
   const history = new HistoryRecorder();
   const id = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   history.complete(id, undefined);
-  assertThrows(() => history.complete(id, undefined), RangeError, "answered before");
-  assertThrows(() => history.drop(id), RangeError, "answered before");
-  assertThrows(() => history.complete(id + 1, undefined), RangeError, "never called");
+  golden("already-completed", assertThrows(() => history.complete(id, undefined), RangeError).message);
+  golden("already-completed", assertThrows(() => history.drop(id), RangeError).message);
+  golden("unknown-operation", assertThrows(() => history.complete(id + 1, undefined), RangeError).message);
 });
 
 Deno.test("complete() refuses an answer that the operation cannot have", () => {
@@ -54,7 +58,10 @@ Deno.test("complete() refuses an answer that the operation cannot have", () => {
   const put = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const get = history.invoke({ client: 1, key: "k", kind: "get" });
   const removal = history.invoke({ client: 1, key: "k", kind: "delete" });
-  assertThrows(() => history.complete(put, "a"), RangeError, 'a put cannot answer "a"');
-  assertThrows(() => history.complete(get, false), RangeError, "a get cannot answer false");
-  assertThrows(() => history.complete(removal, undefined), RangeError, "a delete cannot answer");
+  golden("invalid-put-result", assertThrows(() => history.complete(put, "a"), RangeError).message);
+  golden("invalid-get-result", assertThrows(() => history.complete(get, false), RangeError).message);
+  golden(
+    "invalid-delete-result",
+    assertThrows(() => history.complete(removal, undefined), RangeError).message,
+  );
 });

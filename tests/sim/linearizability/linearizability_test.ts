@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import type { Operation } from "../../../src/sim/linearizability/history.ts";
 import {
@@ -8,6 +8,10 @@ import {
 } from "../../../src/sim/linearizability/linearizability.ts";
 import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
 import { del, get, hasOrderByTryingAll, historyOfRegister, isValidOrder, put } from "../history_fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/linearizability.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 function numbered(operations: readonly Operation[]): Operation[] {
   return operations.map((operation, i) => ({ ...operation, id: i + 1 }));
@@ -155,20 +159,7 @@ Deno.test("checkLinearizability() explains a violation by the first answer that 
   assertEquals(verdict.explained.map(({ id }) => id), [1, 2, 4]);
   assertEquals(verdict.unexplained.map(({ id }) => id), [5]);
   assertEquals(verdict.open.map(({ id }) => id), [3]);
-  assertEquals(
-    describeViolation(verdict),
-    [
-      'no order of the operations on key "k" explains what the clients saw',
-      "This answer does not fit:",
-      '  client 3 got "a" (called at step 7, answered at step 8)',
-      "All answers before it fit this order, which began with the key missing:",
-      '  client 1 put "a" (called at step 1, answered at step 2)',
-      '  client 2 put "b" (called at step 3, not answered)',
-      '  client 3 got "b" (called at step 5, answered at step 6)',
-      "Also under way, but no help:",
-      '  client 1 put "c" (called at step 4, not answered)',
-    ].join("\n"),
-  );
+  golden("violation", describeViolation(verdict));
 });
 
 Deno.test("describeViolation() leaves out all but the end of long lists and long values", () => {
@@ -177,8 +168,7 @@ Deno.test("describeViolation() leaves out all but the end of long lists and long
   const verdict = checkLinearizability(numbered([...operations, get(undefined, 70, 71)]));
   assert(verdict.outcome === "violation");
   const text = describeViolation(verdict);
-  assertStringIncludes(text, "(18 earlier ones)");
-  assertStringIncludes(text, "(200 characters)");
+  golden("truncated", text);
   assert(text.length < 2_500);
 });
 
@@ -187,7 +177,7 @@ Deno.test("checkLinearizability() says undecided, never linearizable, when it ru
   const verdict = checkLinearizability(operations, { maxSteps: 1 });
   assert(verdict.outcome === "undecided");
   assertEquals(verdict.key, "k");
-  assertStringIncludes(describeViolation(verdict), "undecided: the search ended after 1 steps");
+  golden("undecided", describeViolation(verdict));
 });
 
 Deno.test("checkLinearizability() prefers a violation of one key to another that is undecided", () => {

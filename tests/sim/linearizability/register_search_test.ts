@@ -4,6 +4,10 @@ import type { Operation } from "../../../src/sim/linearizability/history.ts";
 import { checkLinearizability } from "../../../src/sim/linearizability/linearizability.ts";
 import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
 import { del, get, hasOrderByTryingAll, historyOfRegister, isValidOrder, put } from "../history_fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/register_search.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ENOUGH_STEPS = 100_000;
 
@@ -127,7 +131,10 @@ Deno.test("searchOrder() takes steps in proportion where half of the writes of o
 });
 
 Deno.test("searchOrder() refuses an operation that returned before its call", () => {
-  assertThrows(() => searchOrder([put("a", 5, 4)], 1), RangeError, "returned at 4, before its call at 5");
+  golden(
+    "return-before-call",
+    assertThrows(() => searchOrder([{ ...put("a", 5, 4), id: 1 }], 1), RangeError).message,
+  );
 });
 
 Deno.test("searchOrder() remembers where it was: overlapping writes cost their subsets, not their orders", () => {

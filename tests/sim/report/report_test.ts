@@ -1,7 +1,7 @@
 /**
  * A failing run told in sentences.
  */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { sentenceOfFault } from "../../../src/sim/faults/actions.ts";
 import { columnsOf } from "../../../src/sim/report/columns.ts";
 import { type Failure, type RunResult, runSeed } from "../../../src/sim/run.ts";
@@ -9,6 +9,10 @@ import { sentencesOfTrace, storyOf } from "../../../src/sim/report/report.ts";
 import { groupedLines } from "../../../src/sim/report/line_groups.ts";
 import type { TraceKind, TraceLine } from "../../../src/sim/report/trace.ts";
 import { LENIENT_VOTERS, SMALL_QUORUM, smallFailure } from "../broken_cores.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/report.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const FAILURE: Failure = {
   invariant: "election-safety",
@@ -20,15 +24,7 @@ Deno.test("storyOf() tells what a broken core did, from the start to the broken 
   const { result: small } = smallFailure(SMALL_QUORUM);
   assert(small.failure !== undefined);
   const story = storyOf(small, small.failure);
-  const text = story.join("\n");
-  assertStringIncludes(text, "from candidate to leader in term 1");
-  assertStringIncludes(text, "append entries 1 to 2 in term 1");
-  assertStringIncludes(
-    text,
-    'This breaks "committed-on-quorum": what a leader commits is durable on a majority',
-  );
-  assertStringIncludes(text, "(Raft §5.3)");
-  assertStringIncludes(story[story.length - 2] ?? "", "which is durable on 1 of the voters 1, 2, 3");
+  golden("small-quorum", story.map((line) => line.replace(/^ +(\d+\.\d+ s +)?/, "")));
 });
 
 Deno.test("storyOf() names every fault that the failure takes, in their order", () => {
@@ -82,10 +78,8 @@ Deno.test("storyOf() keeps the last lines and the faults when there is too much,
   const fault = ["fault", "node 3 is killed"] as const;
   const told = toldBefore(fault, ...lines);
   assertEquals(told[0], fault[1]);
-  assertEquals(told.slice(-4), [
-    ...lines.slice(-3).map(([, text]) => text),
-    "(483 lesser lines are left out)",
-  ]);
+  assertEquals(told.slice(-4, -1), lines.slice(-3).map(([, text]) => text));
+  golden("lines-omitted", told.slice(-1));
   assertEquals(told.length, 19);
 });
 
@@ -97,7 +91,7 @@ Deno.test("storyOf() tells in the order of time, and once what a fault did to a 
   ]);
   const story = storyOf(result, FAILURE);
   assertEquals(story.slice(0, 2), ["   0.001 s  node 3 is killed", "   0.002 s  node 1 to node 2: later"]);
-  assertStringIncludes(story.at(-1) ?? "", "This breaks Election Safety: at most one leader");
+  golden("violated-invariant", story.at(-1) ?? "");
 });
 
 Deno.test("storyOf() says once what several nodes are told, or say, at the same time", () => {
@@ -109,11 +103,7 @@ Deno.test("storyOf() says once what several nodes are told, or say, at the same 
     ["message", "node 2 to node 1: you have my vote for term 1"],
     ["message", "node 3 to node 1: you have my vote for term 1"],
   );
-  assertEquals(told, [
-    "nodes 1 and 2 start with no entries in term 0",
-    "node 1 to nodes 2 and 3: vote for me in term 1",
-    "nodes 2 and 3 to node 1: you have my vote for term 1",
-  ]);
+  golden("grouped", told);
 });
 
 Deno.test("storyOf() joins no lines across what one of their nodes did between them", () => {
@@ -127,9 +117,9 @@ Deno.test("storyOf() joins no lines across what one of their nodes did between t
 
 Deno.test("storyOf() speaks of several disks in the plural, and of one line in the singular", () => {
   const starts = [1, 4].map((node) => ["life", `node ${node} starts anew; its disk is empty`] as const);
-  assertEquals(toldBefore(...starts), ["nodes 1 and 4 start anew; their disks are empty"]);
+  golden("plural", toldBefore(...starts));
   const lines = Array.from({ length: 19 }, (_, i) => ["message", `node 1 to node 2: word ${i}`] as const);
-  assertEquals(toldBefore(...lines).at(-1), "(1 lesser line is left out)");
+  golden("one-line-omitted", String(toldBefore(...lines).at(-1)));
 });
 
 Deno.test("columnsOf() puts what a node does into its column, and its log under it", () => {
@@ -147,14 +137,7 @@ Deno.test("columnsOf() puts what a node does into its column, and its log under 
     ]),
     logs,
   };
-  assertEquals(columnsOf(result, undefined, 82).map((line) => line.trimEnd()).slice(0, -1), [
-    "          node 1                  node 2                  node 3",
-    " 0.001 s                          killed",
-    " 0.002 s  LEADS term 2                                    votes for 1 in term 2",
-    " 0.003 s  -- all links are mended",
-    "",
-    "     log  1 1 | 2                 (down)                  [snapshot to 4] | 2",
-  ]);
+  golden("columns", columnsOf(result, undefined, 82).map((line) => line.trimEnd()).slice(0, -1));
 });
 
 Deno.test("sentencesOfTrace() gives every line with its time in seconds", () => {

@@ -1,4 +1,4 @@
-/** Machines that the conformance suite must fail, each with the rule that it must name. */
+/** Machines that the conformance suite must fail, each with the name of its golden section. */
 import { MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
 import type { CommandPlace, StateMachine, Subscription } from "../../../src/state_machine/mod.ts";
 import { bytes } from "../../kv/commands.ts";
@@ -12,9 +12,9 @@ function inBuffer(buffer: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 /** Each breaks one rule, in a way in which it is easily broken. */
-export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: new () => StateMachine])[] = [
+export const BROKEN: readonly (readonly [name: string, what: string, Machine: new () => StateMachine])[] = [
   [
-    /overlap show each its own moment.*a capture began during the query .* the newer one did not/,
+    "shared-read-view",
     "gives a capture the moment of a query that is still open",
     class extends Texts {
       #frozen: string[] | undefined;
@@ -32,7 +32,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\).*its answers were different/,
+    "order-by-time",
     "finds the order of its commands by their times, though a batch has one time",
     class extends Texts {
       #times = new Map<string, number>();
@@ -53,7 +53,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /prepare\(\) changes nothing/,
+    "prepare-mutates",
     "does at once what is only announced",
     class extends Texts {
       prepare(commands: readonly Uint8Array[]): void {
@@ -62,21 +62,21 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a command that it does not know changes nothing.*changed the state/,
+    "applies-unknown-command",
     "carries out what it says that it does not know",
     class extends Texts {
       levelOf = (command: Uint8Array) => command.length > 5 ? Infinity : 0;
     },
   ],
   [
-    /levelOf\(\) gives a whole number.*it threw/,
+    "level-throws",
     "throws when it is asked for the level of noise",
     class extends Texts {
       levelOf = (command: Uint8Array) => new DataView(command.slice().buffer).getUint32(0) * 0;
     },
   ],
   [
-    /no bytes make apply\(\) throw/,
+    "apply-throws",
     "throws at what is no text",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -85,7 +85,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a result has at most 1024 B/,
+    "oversized-result",
     "has results that grow",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -95,7 +95,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /the same commands make the same state/,
+    "reads-clock",
     "notes the time",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -104,7 +104,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /the same commands make the same state/,
+    "calls-date",
     "calls Date without new",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -114,7 +114,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /the same commands make the same state/,
+    "uses-randomness",
     "throws dice",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -123,7 +123,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a result stays as it was given/,
+    "reused-result",
     "gives the same array each time",
     class extends Texts {
       readonly #result = new Uint8Array(1);
@@ -135,7 +135,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /the bytes of a command are read while it is applied, and not kept/,
+    "retained-command",
     "keeps the command itself",
     class extends Texts {
       #last = new Uint8Array();
@@ -150,7 +150,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /digest is equal where states are equal, and different where they differ/,
+    "weak-digest",
     "counts, and forgets what",
     class extends Texts {
       override get digest(): number {
@@ -159,7 +159,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /sizeBytes is about what capture\(\) gives/,
+    "wrong-size",
     "does not know its size",
     class extends Texts {
       override get sizeBytes(): number {
@@ -168,7 +168,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /pages have 1 B to 2 MiB/,
+    "empty-page",
     "begins with an empty page",
     class extends Texts {
       override *capture(): Generator<Uint8Array> {
@@ -181,7 +181,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /capture\(\) gives the state at the moment/,
+    "inconsistent-snapshot",
     "captures whatever there is when a page is taken",
     class extends Texts {
       override *capture(): Generator<Uint8Array> {
@@ -190,7 +190,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\) brings back all that was captured, and nothing else/,
+    "restore-merges",
     "adds to what it has",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -199,7 +199,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\) without pages brings back the beginning/,
+    "empty-restore-ignored",
     "does nothing without pages",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -209,7 +209,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /query\(\) answers from the moment/,
+    "inconsistent-query",
     "answers from whatever there is",
     class extends Texts {
       override *query(): Generator<Uint8Array> {
@@ -218,7 +218,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /query\(\) changes nothing/,
+    "query-mutates",
     "counts a question it does not know as a text",
     class extends Texts {
       override *query(question: Uint8Array): Generator<Uint8Array> {
@@ -228,7 +228,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /subscribe\(\) tells all that happens/,
+    "missed-events",
     "says nothing when something happens",
     class extends Texts {
       override subscribe(question: Uint8Array): Subscription {
@@ -237,7 +237,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /in a Uint8Array.*it gave a promise/,
+    "async-apply",
     "answers later",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -246,7 +246,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /passTime\(\) gave a promise/,
+    "async-pass-time",
     "lets time pass later",
     class extends Texts {
       readonly due = { timeMs: Infinity, elapsedMs: 0 };
@@ -256,7 +256,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /no time passTime\(\).*too late/,
+    "pass-time-throws",
     "fails when a day has passed",
     class extends Texts {
       readonly due = { timeMs: Infinity, elapsedMs: 86_400_000 };
@@ -266,7 +266,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /the same commands make the same state/,
+    "uses-temporal",
     "asks Temporal for the date",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -276,7 +276,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a command that it does not know changes nothing/,
+    "unknown-command-mutates",
     "forgets all at a command that it does not know",
     class extends Texts {
       levelOf(command: Uint8Array): number {
@@ -290,7 +290,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\) without pages.*it threw: Error: no pages, at .*restore/,
+    "empty-restore-throws",
     "cannot do without pages",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -300,7 +300,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a result has at most 1024 B.*had \d+ B/,
+    "echoed-command",
     "repeats a command that it does not understand",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -309,7 +309,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /no bytes make apply\(\) throw.*RangeError/,
+    "apply-range-error",
     "spreads one kind of command into arguments",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -319,7 +319,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /no bytes make apply\(\) throw.*\(2097152 B\)/,
+    "largest-command-throws",
     "has no room for the longest command",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -329,14 +329,14 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /levelOf\(\) gives a whole number.*it threw.*RangeError/,
+    "level-range-error",
     "spreads a command to find its level",
     class extends Texts {
       levelOf = (command: Uint8Array) => Math.min(0, ...command);
     },
   ],
   [
-    /restore\(\) brings back all.*different.*only once/,
+    "pages-read-twice",
     "walks the pages twice",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -345,7 +345,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\) brings back all.*did not take all pages/,
+    "pages-as-array",
     "takes the pages for an array",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -354,7 +354,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /byteOffset.*what apply\(\) did/,
+    "apply-byte-offset",
     "reads a command from the start of its buffer",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -363,14 +363,14 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /byteOffset.*the level of/,
+    "level-byte-offset",
     "finds the level in the whole buffer",
     class extends Texts {
       levelOf = (command: Uint8Array) => command.buffer.byteLength > 10 ? 1 : 0;
     },
   ],
   [
-    /byteOffset.*the answers to/,
+    "query-byte-offset",
     "takes the whole buffer for the question",
     class extends Texts {
       override query(question: Uint8Array): Generator<Uint8Array> {
@@ -379,7 +379,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /byteOffset.*after restore\(\)/,
+    "restore-byte-offset",
     "takes the whole buffer for a page",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): void {
@@ -388,7 +388,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /and not kept.*was a view of the command/,
+    "result-aliases-command",
     "gives a part of the command as its result",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -398,7 +398,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a command are not changed.*apply\(\) wrote into/,
+    "apply-overwrites-command",
     "wipes a command that it has applied",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -409,21 +409,21 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /a command are not changed.*levelOf\(\) wrote into/,
+    "level-overwrites-command",
     "sorts a command to find its level",
     class extends Texts {
       levelOf = (command: Uint8Array) => command.sort().length * 0;
     },
   ],
   [
-    /a command are not changed.*prepare\(\) wrote into/,
+    "prepare-overwrites-command",
     "turns commands round while it prepares",
     class extends Texts {
       prepare = (commands: readonly Uint8Array[]) => commands.forEach((command) => command.reverse());
     },
   ],
   [
-    /each in a Uint8Array.*query\(\) gave a value of type string/,
+    "string-response",
     "answers with strings",
     class extends Texts {
       override *query(): Generator<Uint8Array> {
@@ -432,7 +432,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /each in a Uint8Array.*capture\(\) gave a value of type string/,
+    "string-page",
     "captures strings",
     class extends Texts {
       override *capture(): Generator<Uint8Array> {
@@ -441,7 +441,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /in Uint8Arrays.*next\(\) gave a value of type string/,
+    "string-event",
     "tells its news as strings",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -451,7 +451,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /in Uint8Arrays.*next\(\) gave nothing/,
+    "null-event",
     "gives null when it has no news",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -461,14 +461,14 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /no passTime\(\) to carry it out/,
+    "missing-pass-time",
     "has something due, and nothing that does it",
     class extends Texts {
       readonly due = { timeMs: 0, elapsedMs: 0 };
     },
   ],
   [
-    /restore\(\) gave a promise/,
+    "async-restore",
     "restores later",
     class extends Texts {
       override restore(pages: Iterable<Uint8Array>): Promise<void> {
@@ -478,7 +478,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /next\(\) gave bytes 100000 times in a row/,
+    "endless-events",
     "gives no bytes when it has no news",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -488,7 +488,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /subscribe\(\) tells all.*got different news/,
+    "inconsistent-events",
     "keeps only the latest news",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -502,7 +502,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /subscribe\(\) changes nothing.*with a subscriber/,
+    "subscriber-mutates",
     "notes its subscribers in its state",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -512,7 +512,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /subscribe\(\) changes nothing.*after the question/,
+    "subscribe-mutates",
     "forgets all at a subscription that it does not know",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -522,7 +522,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /each answer has memory of its own/,
+    "reused-response",
     "gives all answers in one buffer",
     class extends Texts {
       override *query(question: Uint8Array): Generator<Uint8Array> {
@@ -532,11 +532,11 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   ...([
-    [/has each its own memory/, "all news in one buffer", (news: Uint8Array) => inBuffer(ONE_BUFFER, news)],
-    [/news of 2000000 B/, "news that is too long", () => new Uint8Array(2_000_000)],
-  ] as const).map(([rule, what, instead]) =>
+    ["reused-event", "all news in one buffer", (news: Uint8Array) => inBuffer(ONE_BUFFER, news)],
+    ["oversized-event", "news that is too long", () => new Uint8Array(2_000_000)],
+  ] as const).map(([name, what, instead]) =>
     [
-      rule,
+      name,
       `gives ${what}`,
       class extends Texts {
         override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -547,7 +547,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     ] as const
   ),
   [
-    /a query outlasts restore\(\).*restored during the query/,
+    "restore-during-query",
     "empties the list of an open query when it is restored",
     class extends Texts {
       readonly #open = new Set<Uint8Array[]>();
@@ -563,7 +563,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not depend on what one node alone is asked.*with subscribers/,
+    "depends-on-subscribers",
     "says in a result how many were told",
     class extends Texts {
       override apply(command: Uint8Array): Uint8Array {
@@ -573,7 +573,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not depend on what one node alone is asked.*with queries/,
+    "depends-on-queries",
     "says in a result whether anybody has read",
     class extends Texts {
       #isRead = false;
@@ -588,7 +588,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not depend on what one node alone is asked.*with captures/,
+    "depends-on-snapshots",
     "says in a result whether it was ever saved",
     class extends Texts {
       #isSaved = false;
@@ -603,7 +603,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not depend on what one node alone is asked.*with prepare\(\)/,
+    "depends-on-prepare",
     "takes it for granted that all prepared commands come",
     class extends Texts {
       #prepared: Uint8Array[] = [];
@@ -616,7 +616,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /restore\(\) brings back what is due/,
+    "deadline-not-restored",
     "sets its timer only at a command",
     class extends Texts {
       due: { timeMs: number; elapsedMs: number } | undefined;
@@ -634,7 +634,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not disturb each other.*got other news than one alone/,
+    "single-subscriber",
     "has room for one subscriber",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -644,7 +644,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not disturb each other.*got other news than one alone/,
+    "closes-all-subscriptions",
     "ends all subscriptions with one",
     class extends Texts {
       override subscribe(question: Uint8Array, changed: () => void): Subscription {
@@ -653,7 +653,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
     },
   ],
   [
-    /do not disturb each other.*got other news than one alone/,
+    "notifies-last-subscriber",
     "wakes only its last subscriber",
     class extends Texts {
       #changed = () => {};
@@ -665,7 +665,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
   ],
   ...[NaN, -1, 0.5, undefined].map((level) =>
     [
-      /levelOf\(\) gives a whole number.*it gave/,
+      `level-${level}`,
       `gives ${level} as a level`,
       class extends Texts {
         levelOf = () => level as number;
@@ -674,7 +674,7 @@ export const BROKEN: readonly (readonly [rule: RegExp, what: string, Machine: ne
   ),
   ...["", "é".repeat(33), "\ud800"].map((name) =>
     [
-      /name is a text of 1 to 64 B/,
+      `name-length-${name.length}`,
       `has the name ${JSON.stringify(name)}`,
       class extends Texts {
         override readonly name = name;

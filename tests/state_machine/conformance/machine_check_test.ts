@@ -10,11 +10,17 @@ import { atomic, commandOf, mutation, questionOf, range } from "../../kv/store_c
 import { BROKEN } from "./broken_machines.ts";
 import { encoder, Texts } from "./texts_machine.ts";
 import { slowTest } from "../../../tools/slow_test.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/machine_check.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const SAMPLES = {
   commands: ["apple", "pear", "apricot", "plum"].map((text) => encoder.encode(text)),
   questions: ["", "a"].map((text) => encoder.encode(text)),
 };
+
+const stripPaths = (message: string) => message.replace(/[\w.]*?(\w+) \(file:.*?:\d+:\d+\)/g, "$1 (FILE)");
 
 Deno.test("checkStateMachine() takes a machine that keeps its contract", () => {
   checkStateMachine(() => new Texts(), SAMPLES);
@@ -27,10 +33,9 @@ Deno.test("a machine whose subscribe() takes other questions is told of the samp
       return super.subscribe(question.subarray(1), changed);
     }
   }
-  assertThrows(
-    () => checkStateMachine(() => new Topics(), SAMPLES),
-    MachineCheckError,
-    "give those as watched",
+  golden(
+    "missing-watch-samples",
+    stripPaths(assertThrows(() => checkStateMachine(() => new Topics(), SAMPLES), MachineCheckError).message),
   );
   checkStateMachine(() => new Topics(), { ...SAMPLES, watched: [encoder.encode("#a")] });
 });
@@ -83,11 +88,14 @@ slowTest("the digest of the example counter tells sums apart that differ only ab
   checkStateMachine(() => new Counter(), { commands, questions: [new Uint8Array()], histories: 1 });
 });
 
-for (const [rule, what, Machine] of BROKEN) {
+/** These always break the same rule, but not always at the same command. */
+const NONDETERMINISTIC = ["reads-clock", "calls-date", "uses-randomness", "uses-temporal"];
+
+for (const [name, what, Machine] of BROKEN) {
   Deno.test(`checkStateMachine() names the rule that a machine breaks which ${what}`, () => {
     const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), MachineCheckError);
     assertEquals([error.code, error.message.includes(`: ${error.rule}.`)], ["brokenMachine", true]);
-    if (!rule.test(error.message)) throw new Error(`it says: ${error.message}`);
+    golden(name, NONDETERMINISTIC.includes(name) ? error.rule : stripPaths(error.message));
   });
 }
 
@@ -146,29 +154,32 @@ Deno.test("checkStateMachine() leaves the samples as they are, whatever the mach
 });
 
 Deno.test("checkStateMachine() wants samples: without any it would find nothing", () => {
-  const { code, fault } = assertThrows(
+  const { code, fault, message } = assertThrows(
     () => checkStateMachine(() => new Texts(), { ...SAMPLES, commands: [] }),
     MachineCheckError,
-    "commands is empty",
   );
+  golden("no-commands", message);
   assertEquals([code, fault], ["noSamples", "caller"]);
-  assertThrows(
-    () => checkStateMachine(() => new Texts(), { ...SAMPLES, questions: [] }),
-    MachineCheckError,
-    "questions is empty",
+  golden(
+    "no-queries",
+    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, questions: [] }), MachineCheckError)
+      .message,
   );
 });
 
 Deno.test("samples that are text, or that the machine does not know, are no samples", () => {
   const commands = ["add a"] as unknown as Uint8Array[];
-  assertThrows(
-    () => checkStateMachine(() => new Texts(), { ...SAMPLES, commands }),
-    MachineCheckError,
-    "commands[0] is no Uint8Array",
+  golden(
+    "string-command",
+    assertThrows(() => checkStateMachine(() => new Texts(), { ...SAMPLES, commands }), MachineCheckError)
+      .message,
   );
   const ignorant = () =>
     Object.assign(new Texts(), { levelOf: () => Infinity, apply: () => new Uint8Array() });
-  assertThrows(() => checkStateMachine(ignorant, SAMPLES), MachineCheckError, "knows none of commands");
+  golden(
+    "unknown-commands",
+    assertThrows(() => checkStateMachine(ignorant, SAMPLES), MachineCheckError).message,
+  );
 });
 
 Deno.test("a class that extends Date keeps its methods in the other world", () => {

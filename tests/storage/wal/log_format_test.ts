@@ -18,6 +18,10 @@ import {
   persist,
   seededRandom,
 } from "../log_fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/log_format.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const SEGMENT_HEADER = {
   owner: { ...OWNER, node: 2 ** 40 + 3, lockIdentity: 2 ** 52 + 9 },
@@ -74,10 +78,10 @@ Deno.test("every flip of a bit of a header and every cut is noticed", () => {
 Deno.test("contradictionOf() refuses a header under another name, and one that follows itself", () => {
   assertEquals(contradictionOf(SEGMENT_HEADER, 12), undefined);
   assertEquals(contradictionOf(FIRST_HEADER, 1), undefined);
-  assert(contradictionOf(SEGMENT_HEADER, 13)?.includes("header is that of segment 12"));
-  assert(contradictionOf({ ...SEGMENT_HEADER, previousSequence: 12 }, 12)?.includes("cannot follow"));
-  assert(contradictionOf({ ...SEGMENT_HEADER, previousBytes: 511 }, 12)?.includes("cannot end at byte 511"));
-  assert(contradictionOf({ ...SEGMENT_HEADER, firstIndex: 0 }, 12)?.includes("index is 0"));
+  golden("wrong-sequence", String(contradictionOf(SEGMENT_HEADER, 13)));
+  golden("wrong-previous-sequence", String(contradictionOf({ ...SEGMENT_HEADER, previousSequence: 12 }, 12)));
+  golden("wrong-previous-size", String(contradictionOf({ ...SEGMENT_HEADER, previousBytes: 511 }, 12)));
+  golden("index-zero", String(contradictionOf({ ...SEGMENT_HEADER, firstIndex: 0 }, 12)));
 });
 
 Deno.test("a record is valid at its own place, in its own segment and directory only", () => {

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { ByteWriter } from "../../../packraft/bytes/byte_writer.ts";
 import type { HardState, Persist } from "../../../src/raft/types.ts";
 import { FILE_HEADER_BYTES, SECTOR_BYTES } from "../../../src/storage/file_header.ts";
@@ -17,6 +17,10 @@ import {
   seededRandom,
   statesAfterEachRecord,
 } from "../log_fixture.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/segment_reader.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 interface Recovered extends Remembered {
   readonly validBytes: number;
@@ -45,10 +49,10 @@ function recover(bytes: Uint8Array, vouchedBytes?: number): Recovered {
 }
 
 /** Where the damage is that must be found. */
-function damageOf(bytes: Uint8Array, says = "", message = ""): number {
+function damageOf(bytes: Uint8Array, section = "", message = ""): number {
   const { verdict, validBytes, problem } = recover(bytes);
   assertEquals(verdict, "damaged", message);
-  assertStringIncludes(problem ?? "", says, message);
+  if (section !== "") golden(section, String(problem));
   return validBytes;
 }
 
@@ -131,7 +135,7 @@ Deno.test("reordered-append: a missing sector of a batch that has a later batch 
   for (let start = FILE_HEADER_BYTES; start + SECTOR_BYTES <= lastBatch; start += SECTOR_BYTES) {
     const damaged = bytes.slice();
     damaged.fill(0, start, start + SECTOR_BYTES);
-    assertEquals(damageOf(damaged, "proves that it was durable"), recordAt(recordStarts, start));
+    assertEquals(damageOf(damaged, `zeroed-sector-${start}`), recordAt(recordStarts, start));
   }
 });
 
@@ -139,7 +143,7 @@ Deno.test("a sealed log is refused where an unsealed one would be cut", () => {
   const { bytes, batchStarts } = buildSegment(BATCHES, { sealed: true });
   const lastBatch = batchStarts.at(-3) ?? 0;
   bytes.fill(0, lastBatch, Math.ceil(lastBatch / SECTOR_BYTES) * SECTOR_BYTES);
-  damageOf(bytes, "proves that it was durable");
+  damageOf(bytes, "sealed");
 });
 
 Deno.test("length-field-flip: an overlong length in the middle of the file cannot hide what follows", () => {
@@ -158,7 +162,7 @@ Deno.test("mid-log-flip: a witness need not be undamaged itself, its header is e
   const [first = 0, second = 0] = recordStarts;
   bytes.fill(0, first, second);
   for (const start of recordStarts.slice(1, -1)) bytes[start + 24] = (bytes[start + 24] ?? 0) ^ 0x40;
-  assertEquals(damageOf(bytes, "proves"), first);
+  assertEquals(damageOf(bytes, "durable-record"), first);
 });
 
 Deno.test("a value that holds copies of the log's own records changes no verdict", () => {
@@ -212,7 +216,7 @@ Deno.test("a record that is missing, doubled or in another's place is noticed by
   format.writeEntry(other, { fileOffset: 512, syncedBytes: 512, previousCrc: 0 }, entry(1, 2, 20));
   const mixed = sound.slice();
   mixed.set(other.view(512), 512);
-  assertEquals(damageOf(mixed, "does not follow the one before it"), second);
+  assertEquals(damageOf(mixed, "broken-chain"), second);
 });
 
 Deno.test("a segment that has a successor is never torn", () => {
@@ -225,7 +229,7 @@ Deno.test("a segment that has a successor is never torn", () => {
   const end = recordStarts.at(-3) ?? 0;
   const shorter = recover(bytes, end);
   assertEquals([shorter.verdict, shorter.validBytes], ["whole", end], "what is behind its end is void");
-  assertStringIncludes(recover(bytes, end - 8).problem ?? "", `ends at byte ${end - 8}`);
+  golden("end-inside-record", recover(bytes, end - 8).problem ?? "");
 });
 
 interface Contradiction {
@@ -233,40 +237,40 @@ interface Contradiction {
   /** Each is written behind the one before, with its mark or at 512. */
   readonly records:
     readonly (readonly [record: HardState | ReturnType<typeof entry> | number, mark?: number])[];
-  readonly says: string;
+  readonly section: string;
 }
 
 const CONTRADICTIONS: readonly Contradiction[] = [
-  { name: "a gap between entries", records: [[entry(2, 1)]], says: "entry 2 where 1 was next" },
-  { name: "an entry at index 0", records: [[entry(0, 1)]], says: "entry 0 where 1 was next" },
+  { name: "a gap between entries", records: [[entry(2, 1)]], section: "index-gap" },
+  { name: "an entry at index 0", records: [[entry(0, 1)]], section: "index-zero" },
   {
     name: "a term that goes back from one entry to the next",
     records: [[entry(1, 3)], [entry(2, 2)]],
-    says: "entry 2 of term 2 after one of term 3",
+    section: "decreasing-entry-term",
   },
   {
     name: "a currentTerm that goes back",
     records: [[{ currentTerm: 4, votedFor: 1 }], [{ currentTerm: 3, votedFor: 0 }]],
-    says: "term 3 after term 4",
+    section: "decreasing-current-term",
   },
   {
     name: "a mark above the record's own place",
     records: [[{ currentTerm: 1, votedFor: 1 }, 9999]],
-    says: "mark 9999 is not within 512 to 512",
+    section: "mark-too-high",
   },
   {
     name: "a mark that goes back",
     records: [[entry(1, 1)], [entry(2, 1), 552], [entry(3, 1), 512]],
-    says: "mark 512 is not within 552 to",
+    section: "decreasing-mark",
   },
   {
     name: "a seal at another index than the last",
     records: [[7]],
-    says: "sealed at index 7, but the log ends at 0",
+    section: "wrong-seal-index",
   },
 ];
 
-for (const { name, records, says } of CONTRADICTIONS) {
+for (const { name, records, section } of CONTRADICTIONS) {
   Deno.test(`replaySegment() takes ${name} for damage`, () => {
     const format = new RecordFormat(DIRECTORY_ID, 1);
     const writer = new ByteWriter();
@@ -279,6 +283,6 @@ for (const { name, records, says } of CONTRADICTIONS) {
       } else if ("index" in record) previousCrc = format.writeEntry(writer, place, record);
       else previousCrc = format.writeHardState(writer, place, record);
     }
-    damageOf(writer.finish(), says);
+    damageOf(writer.finish(), section);
   });
 }

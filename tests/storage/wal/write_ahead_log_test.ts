@@ -22,6 +22,10 @@ import {
   takeSnapshot,
 } from "../log_fixture.ts";
 import { slowTest } from "../../../tools/slow_test.ts";
+import { goldenFile } from "../../../tools/golden.ts";
+import expected from "./testdata/write_ahead_log.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const PATH = `d/${segmentName(1)}`;
 
@@ -50,7 +54,10 @@ Deno.test("a batch of commands is read back whole, and replaced whole", () => {
   const { storage } = open(disk);
   const batch = { ...entry(2, 1, 300), count: 5 };
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1, 10), batch, entry(7, 1, 10)));
-  assertThrows(() => storage.append(persist(undefined, entry(9, 1, 1))), RangeError, "where 8 was next");
+  golden(
+    "gap-before-batch",
+    assertThrows(() => storage.append(persist(undefined, entry(9, 1, 1))), RangeError).message,
+  );
   disk.crash();
   const again = open(disk).storage;
   assertEquals(again.recovered.entries, [entry(1, 1, 10), batch, entry(7, 1, 10)]);
@@ -111,7 +118,7 @@ Deno.test("append() refuses a gap and writes nothing of that batch", () => {
   const { storage } = open(disk);
   const { logBytes } = storage;
   const gap = persist(undefined, entry(1, 1), entry(3, 1));
-  assertThrows(() => storage.append(gap), RangeError, "entry 3 where 2");
+  golden("gap-in-batch", assertThrows(() => storage.append(gap), RangeError).message);
   assertEquals(storage.logBytes, logBytes);
   appendAndSync(storage, persist({ currentTerm: 1, votedFor: 0 }, entry(1, 1)));
   disk.crash();
@@ -157,7 +164,7 @@ Deno.test("close() seals the log, and only once", () => {
   storage.append(persist({ currentTerm: 1, votedFor: 1 }, entry(1, 1)));
   storage.close();
   storage.close();
-  assertThrows(() => storage.append(persist(undefined, entry(2, 1))), Error, "closed");
+  golden("closed", assertThrows(() => storage.append(persist(undefined, entry(2, 1))), Error).message);
   const again = open(disk).storage;
   assertEquals([again.report.sealed, again.report.cutBytes], [true, 0]);
   const { logBytes } = again;
@@ -322,11 +329,8 @@ Deno.test("disk-full: a batch that does not fit is taken back, and the log goes 
   const before = disk.read(PATH);
   for (let room = 0; room < 1300; room += 100) {
     disk.capacityBytes = usedBytes + room;
-    const error = assertThrows(
-      () => storage.append(batch),
-      StorageBlockedError,
-      "No space left on device: free some",
-    );
+    const error = assertThrows(() => storage.append(batch), StorageBlockedError);
+    golden("disk-full", error.message);
     assertEquals(error.code, "noSpace");
     assertEquals(disk.read(PATH), before, "nothing of it stays");
     storage.sync();
