@@ -112,14 +112,14 @@ function launcher(deno: string, flags: readonly string[]): string {
     // A limit on the size of files is a full disk to a node, and the end of a process that does not say so beforehand.
     `trap '' XFSZ`,
     // A node serves on though it writes to a terminal in the background, after `stty tostop`. Commands of the client obey it.
-    `case "$1" in --*) trap '' TTOU ;; esac`,
+    `case "$1" in serve | --*) trap '' TTOU ;; esac`,
     `D=${deno}`,
     // From 2.2 on Deno can parse the program, which then says itself what it needs.
     `[ -x "$D" ] || { D=deno; case "$(deno --version 2>/dev/null)" in "deno 2."[2-9].* | "deno 2."??.*) ;; ` +
     `*) fail 'it needs Deno ${OLDEST_DENO} or later, which is not on the PATH (npm install -g deno), nor where it was built' ;; esac; }`,
     // Only a blocked SIGUSR1 keeps Deno from opening its inspector. `lock` and `elect` must receive it to forward it.
     `drafty_mask='env --block-signal=USR1'`,
-    `case " $* " in *" lock "* | *" elect "*) drafty_mask= ;; esac`,
+    `case " $* " in " serve "* | " --"*) ;; *" lock "* | *" elect "*) drafty_mask= ;; esac`,
     // env would take such a path for an assignment, and only GNU env has the option.
     `case "$D" in *=*) drafty_mask= ;; esac`,
     `$drafty_mask true 2>/dev/null || drafty_mask=`,

@@ -73,19 +73,3 @@ declare module "@std/cli/parse-args" {
   }
   export function parseArgs(args: string[], options?: ParseOptions): ParsedArgs;
 }
-
-declare module "cli-progress" {
-  export interface BarOptions {
-    format?: string;
-    barCompleteChar?: string;
-    barIncompleteChar?: string;
-    clearOnComplete?: boolean;
-    hideCursor?: boolean;
-  }
-  export class SingleBar {
-    constructor(options: BarOptions);
-    start(total: number, value: number, payload?: Record<string, unknown>): void;
-    update(value: number, payload?: Record<string, unknown>): void;
-    stop(): void;
-  }
-}

@@ -4,12 +4,12 @@
  * ```toml
  * [[tokens]]
  * name = "shop"
- * scopes = [{ prefix = "shop/" }, { space = "default", prefix = ["orders"] }]
+ * scopes = [{ prefix = "shop/" }, { database = "default", prefix = ["orders"] }]
  * role = "write"
  * sha256 = "64 hex digits"
  * ```
  *
- * Without `scopes` a token is for everything. A scope without `space` means the plain keys. Without `sha256`, only a
+ * Without `scopes` a token is for everything. A scope without `database` means the plain keys. Without `sha256`, only a
  * client certificate with the same name will do. Older files say `places` for `scopes`, and still work.
  *
  * The name is the identity that owns leases and sessions. During rotation, several tokens share a name and its rights.
@@ -31,7 +31,7 @@ export const MAX_TOKENS = 1_000;
 
 /** A scope as the file has it: text for plain keys, the parts of a tuple for those of a database. */
 export interface ScopeText {
-  readonly space?: string;
+  readonly database?: string;
   readonly prefix?: string | readonly (string | number | boolean)[];
 }
 
@@ -107,8 +107,8 @@ function hashOf(table: Table): Uint8Array {
 const encoder = new TextEncoder();
 
 function scopeOf(table: Table): Scope {
-  table.allowOnly(["space", "prefix"]);
-  const space = table.has("space") ? table.text("space", MAX_SPACE_NAME_BYTES) : "";
+  table.allowOnly(["database", "prefix"]);
+  const space = table.has("database") ? table.text("database", MAX_SPACE_NAME_BYTES) : "";
   if (!table.has("prefix")) return { space, prefix: new Uint8Array() };
   const given = table.raw("prefix");
   const isFitting = space === "" ? typeof given === "string" : Array.isArray(given) && given.every(isPart);

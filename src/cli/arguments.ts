@@ -22,7 +22,7 @@ export interface Option {
 }
 
 /** Every command has this option. */
-export const HELP_OPTION: Option = { name: "help", summary: "show this text" };
+export const HELP_OPTION: Option = { name: "help", summary: "show this help" };
 
 export interface Arguments {
   readonly positionals: readonly string[];

@@ -1,18 +1,32 @@
 /**
- * The form of a command. The parser, the help and the completion all use the tables of commands in `commands.ts` and
- * `client_commands.ts`.
+ * Types and lookup functions for the command table in `commands.ts`.
  *
  * @module
  */
 import type { Arguments, Option } from "./arguments.ts";
+import { nearest, UsageError } from "./errors.ts";
 import type { CliIo } from "./terminal/io.ts";
 
 /** Runs a command. Resolves to the exit code, or rejects with an error that has one. */
 export type Run = (given: Arguments, io: CliIo) => Promise<number>;
 
-/** The description of a command for people. */
+/** The headings of the top-level help, in order. */
+export const GROUPS = {
+  cluster: "Run and inspect a cluster",
+  keys: "Read and write keys",
+  locks: "Locks and elections",
+  members: "Membership and leadership",
+  security: "Security",
+  backup: "Backup and recovery",
+  custom: "Custom state machines",
+  tools: "Tools",
+} as const;
+
+/** A command's syntax and help. */
 export interface CommandText {
+  /** One word, or two for a subcommand such as "member add". */
   readonly name: string;
+  readonly group: keyof typeof GROUPS;
   /** Other names for the command. */
   readonly aliases?: readonly string[];
   /** Can lose data or a member, so it is never suggested for a mistyped name. */
@@ -40,16 +54,91 @@ export interface Command extends CommandText {
 export const CONFIG_OPTION: Option = {
   name: "config",
   value: "FILE",
-  summary: "the cluster; by default ./cluster.toml, else three nodes on 127.0.0.1",
+  summary: "cluster configuration (default: ./cluster.toml, or three nodes on 127.0.0.1)",
 };
 
-/** The command with this name or alias. Upper and lower case do not matter. */
-export function commandNamed<One extends CommandText>(
-  commands: readonly One[],
-  name: string,
-): One | undefined {
-  const lower = name.toLowerCase();
-  return commands.find((command) => command.name === lower || command.aliases?.includes(lower) === true);
+/** Finds the command that `words` start with, by name or alias, ignoring case. `rest` holds the remaining words. */
+export function findCommand<T extends CommandText>(
+  commands: readonly T[],
+  words: readonly string[],
+): { command: T; rest: string[] } | undefined {
+  for (const command of commands) {
+    for (const name of [command.name, ...command.aliases ?? []]) {
+      const parts = name.split(" ");
+      if (parts.every((part, i) => part === words[i]?.toLowerCase())) {
+        return { command, rest: words.slice(parts.length) };
+      }
+    }
+  }
+}
+
+/** The two-word commands that start with `parent`, such as "member". */
+export function findSubcommands<T extends CommandText>(commands: readonly T[], parent = ""): T[] {
+  return commands.filter(({ name }) => name.startsWith(`${parent.toLowerCase()} `));
+}
+
+/** Completion candidates: the first words of all commands, or the words that can follow `parent`. */
+export function nextWords(
+  commands: readonly CommandText[],
+  parent?: string,
+): { name: string; summary: string }[] {
+  const summaries = new Map<string, string>();
+  for (
+    const { name, summary, group } of parent === undefined ? commands : findSubcommands(commands, parent)
+  ) {
+    const [word = "", more] = name.split(" ").slice(parent === undefined ? 0 : 1);
+    summaries.set(word, more === undefined ? summary : GROUPS[group].toLowerCase());
+  }
+  return [...summaries].map(([name, summary]) => ({ name, summary }));
+}
+
+/** Equivalents of commands that users know from other systems. */
+const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
+  ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
+  ["backup", "drafty export --everything FILE"],
+  ["decr", 'drafty atomic with a line "sum K N"'],
+  ["endpoint", "drafty status"],
+  ["expire", "drafty put K V --ttl 10s"],
+  ["incr", 'drafty atomic with a line "sum K N"'],
+  ["keys", "drafty list --keys"],
+  ["move-leader", "drafty leader transfer"],
+  ["range", "drafty list --from K --before K"],
+  ["scan", "drafty list PREFIX"],
+  ["setnx", "drafty put K V --if-absent"],
+  ["subscribe", "drafty watch"],
+  ["txn", "drafty atomic"],
+]);
+
+/** Throws a {@linkcode UsageError} for `words` that match no command, with a suggestion if there is a safe one. */
+export async function rejectUnknownCommand(
+  commands: readonly CommandText[],
+  [word, next]: readonly string[],
+): Promise<never> {
+  if (word === undefined) throw new UsageError("missing command; see drafty help");
+  const lower = word.toLowerCase();
+  const subcommands = nextWords(commands, lower).map(({ name }) => name);
+  if (subcommands.length > 0) {
+    const problem = next === undefined ? "missing subcommand" : `unknown subcommand ${next}`;
+    throw new UsageError(`${problem}; usage: drafty ${lower} ${subcommands.join("|")}`);
+  }
+  if (lower === "remove" || lower === "rm") {
+    throw new UsageError(
+      `${word} is ambiguous: delete is for keys, member remove is for members; see drafty help`,
+    );
+  }
+  const equivalent = EQUIVALENTS.get(lower);
+  if (equivalent !== undefined) throw new UsageError(`unknown command ${word}; use ${equivalent}`);
+  const candidates = commands.flatMap(({ name, aliases = [], destructive }) => {
+    const [parent = "", child] = name.split(" ");
+    return child === undefined
+      ? [{ name, destructive }]
+      : [{ name: parent }, ...aliases.map((name) => ({ name, destructive }))];
+  });
+  const near = await nearest(lower, [...candidates, "help"]);
+  const hint = near === undefined
+    ? "see drafty help"
+    : `did you mean ${findCommand(commands, [near])?.command.name ?? near}?`;
+  throw new UsageError(`unknown command ${word}; ${hint}`);
 }
 
 /** The options of a command and of the commands that can follow it. */

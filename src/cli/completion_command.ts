@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type Arguments, HELP_OPTION, type Option } from "./arguments.ts";
-import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "./commands/client/client_commands.ts";
-import type { Command, CommandText } from "./command.ts";
+import { type Arguments, HELP_OPTION } from "./arguments.ts";
+import { acceptedOptions } from "./commands/client/client_commands.ts";
+import { type Command, type CommandText, findCommand, nextWords } from "./command.ts";
 import { bashScript, type CompletionContext, fishScript, zshScript } from "./completion_scripts.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./terminal/io.ts";
@@ -17,14 +17,11 @@ const SCRIPTS: Readonly<Record<string, (contexts: readonly CompletionContext[]) 
   fish: fishScript,
 };
 
-/** Everything that can follow `drafty`. */
-export interface ProgramCommands {
-  readonly commands: readonly Command[];
-  /** The command `drafty --node N`. */
-  readonly node: Command;
-}
-
-export function runCompletion({ positionals }: Arguments, io: CliIo, all: ProgramCommands): Promise<number> {
+export function runCompletion(
+  { positionals }: Arguments,
+  io: CliIo,
+  all: readonly CommandText[],
+): Promise<number> {
   const [shell = "", ...more] = positionals;
   const script = Object.hasOwn(SCRIPTS, shell) && more.length === 0 ? SCRIPTS[shell] : undefined;
   if (script === undefined) {
@@ -36,39 +33,41 @@ export function runCompletion({ positionals }: Arguments, io: CliIo, all: Progra
   return Promise.resolve(EXIT_CODES.done);
 }
 
-/** All contexts where something can be completed. */
-export function contextsOf({ commands, node }: ProgramCommands): CompletionContext[] {
-  const help = { name: "help", summary: "explain a command, with examples" };
-  const top = {
-    after: "",
-    words: [...commands, help].map(rowOf),
-    options: [...node.options, HELP_OPTION],
-  };
-  const ofRequests = CLIENT_COMMANDS.map((command) => contextOf(command, "client ", REQUEST_OPTIONS));
+/** Every position at which the shell can complete a word. */
+export function contextsOf(commands: readonly CommandText[]): CompletionContext[] {
+  const words = nextWords(commands);
+  const serveOptions = findCommand(commands, ["serve"])?.command.options ?? [];
   return [
-    top,
-    ...commands.map((command) => contextOf(command)),
-    ...ofRequests,
-    { after: "help", words: [{ name: "node", summary: node.summary }, ...commands].map(rowOf), options: [] },
-  ];
+    {
+      after: "",
+      words: [...words, { name: "help", summary: "show help for a command" }],
+      options: serveOptions,
+    },
+    ...commandContexts(commands, ""),
+    { after: "help", words, options: [] },
+  ].map((context) => ({ ...context, options: [...context.options, HELP_OPTION] }));
 }
 
-function contextOf(
-  command: CommandText & Pick<Command, "commands">,
-  before = "",
-  more: readonly Option[] = [],
-): CompletionContext {
-  // A parameter such as "list|drop" names the possible words.
-  const words = command.parameters?.[0]?.includes("|") === true
-    ? command.parameters[0].split("|").map((name) => ({ name, summary: command.summary }))
-    : [];
-  return {
-    after: before + command.name,
-    words: [...(command.commands ?? []).map(rowOf), ...words],
-    options: [...command.options, ...more, HELP_OPTION],
-  };
-}
-
-function rowOf({ name, summary }: Pick<CommandText, "name" | "summary">): { name: string; summary: string } {
-  return { name, summary };
+function commandContexts(
+  commands: readonly (CommandText & Pick<Command, "commands">)[],
+  prefix: string,
+): CompletionContext[] {
+  const parents: CompletionContext[] = nextWords(commands)
+    .map(({ name }) => ({ after: prefix + name, words: nextWords(commands, name), options: [] }))
+    .filter(({ words }) => words.length > 0);
+  return parents.concat(commands.flatMap((command) => {
+    const { name, aliases = [], summary, parameters: [first = ""] = [], commands: nested = [] } = command;
+    // A parameter such as "list|drop" enumerates its values.
+    const words = first.includes("|")
+      ? first.split("|").map((name) => ({ name, summary }))
+      : nextWords(nested);
+    return [
+      ...[name, ...aliases].map((name) => ({
+        after: prefix + name,
+        words,
+        options: acceptedOptions(command),
+      })),
+      ...commandContexts(nested, `${prefix}${name} `),
+    ];
+  }));
 }

@@ -84,7 +84,7 @@ export const ENDS: Readonly<Record<ErrorCode, keyof typeof EXIT_CODES>> = {
   badUsage: "usage",
   declined: "no",
   demoFailed: "no",
-  incompleteFile: "io",
+  incompleteFile: "usage",
   incompleteLog: "corruption",
   interrupted: "noAnswer",
   ioFailed: "io",

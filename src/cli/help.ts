@@ -1,13 +1,21 @@
 /**
- * Makes the help texts from the tables of commands.
+ * Formats help from the command table.
  *
  * @module
  */
 import { VERSION } from "../version.ts";
 import { HELP_OPTION, type Option } from "./arguments.ts";
 import { CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
-import type { ClientCommand } from "./commands/client/client_context.ts";
-import type { Command, CommandText } from "./command.ts";
+import {
+  type Command,
+  type CommandText,
+  findCommand,
+  findSubcommands,
+  GROUPS,
+  nextWords,
+  rejectUnknownCommand,
+} from "./command.ts";
+import { UsageError } from "./errors.ts";
 import { foldLine, foldList, foldText } from "./terminal/word_wrap.ts";
 
 /** The width if there is no terminal. Longer lines are hard to read on any terminal. */
@@ -18,89 +26,94 @@ export function helpColumns(columns: number | undefined): number {
   return Math.min(columns ?? USUAL_COLUMNS, MAX_COLUMNS);
 }
 
-/** The text of `drafty help`. `node` is the command without a name. */
-export function overview(node: Command, commands: readonly Command[], columns: number): string {
-  const rows = [node, ...commands].map((command) =>
-    [command === node ? "--node N" : command.name, command.summary] as const
-  );
-  const others = [
-    ["help [COMMAND]", "explain a command, with examples"],
-    ["version", "print the version"],
-  ] as const;
-  return [
-    foldText(`drafty ${VERSION}, a key-value server that is replicated by Raft`, columns),
-    "Usage: drafty COMMAND",
-    foldList([...rows, ...others], columns),
-    `To begin with:\n  drafty demo\n  drafty help client\n`,
-  ].join("\n\n");
-}
-
-/** The text of `drafty help COMMAND`. */
-export function helpOf(command: Command, columns: number): string {
-  const usage = (command.usage ?? [usageOf(command.name, command)]).map((line) => `drafty ${line}`);
-  return page(command, `drafty ${command.name}`, usage, columns, [
-    ...(command.commands === undefined
-      ? []
-      : [`Commands:\n${foldList(command.commands.map(rowOf), columns)}`]),
-    `Options:\n${optionList([...command.options, HELP_OPTION], columns)}`,
-  ]);
-}
-
-/** The text of `drafty help client COMMAND`. `before` is the text before the name of the command. */
-export function helpOfRequest(
-  command: Omit<ClientCommand, "load">,
+/** The output of `drafty help TOPIC...`. */
+export async function formatHelp(
+  commands: readonly CommandText[],
+  topic: readonly string[],
   columns: number,
-  before = "drafty client ",
-): string {
-  const name = before + command.name;
-  const others = "Options of every request, such as --node, --timeout and --json: drafty help client";
-  const usage = command.usage?.map((line) => `drafty ${line}`) ?? [usageOf(name, command)];
-  return page(command, name, usage, columns, [
-    ...(command.options.length === 0 ? [] : [`Options:\n${optionList(command.options, columns)}`]),
-    foldText(others, columns),
-  ]);
+): Promise<string> {
+  const first = topic[0]?.toLowerCase();
+  if (first === undefined || first === "help" || first === "version") {
+    return paragraphs([
+      foldText(`drafty ${VERSION}, a replicated key-value store built on Raft`, columns),
+      "Usage: drafty COMMAND [OPTIONS]",
+      ...formatGroups(commands, columns),
+      foldText(
+        "Run drafty help COMMAND for options and examples, or drafty version for the version. To get started, try drafty demo.",
+        columns,
+      ),
+    ]);
+  }
+  if (first === "node" || first === "--node") return formatHelp(commands, ["serve"], columns);
+  if (first === "client" && topic.length > 1) return formatHelp(commands, topic.slice(1), columns);
+  const subcommands = findSubcommands(commands, first);
+  if (subcommands.length > 0 && topic.length === 1) return paragraphs(formatGroups(subcommands, columns));
+  const { command, rest } = findCommand(commands, topic) ?? await rejectUnknownCommand(commands, topic);
+  // "help token add" shows the page of "token".
+  const extra = rest.find((word) => !command.parameters?.[0]?.split("|").includes(word));
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}" after help ${command.name}`);
+  return formatPage(command, columns);
 }
 
-/** The text of `help` at the prompt of `drafty client`. */
-export function helpOfPrompt(columns: number): string {
-  const others = [
-    ["help COMMAND", "explain a command, with examples"],
-    ["exit", "leave the prompt, as Ctrl-D does"],
-  ] as const;
-  const rows = CLIENT_COMMANDS.map((command) =>
-    [
-      [command.name, ...command.parameters].join(" "),
-      command.summary,
-    ] as const
-  );
-  return [
-    foldList([...rows, ...others], columns),
-    foldText(
-      `A number before a command is the node to ask: 2 status. "..." and '...' hold blanks together. Tab completes \
-commands, keys and nodes; the arrow up brings back what was typed, but for lines that began with a space. Ctrl-C ends \
-what takes too long.`,
+/** The output of `help TOPIC...` in the REPL. */
+export async function formatReplHelp(topic: readonly string[], columns: number): Promise<string> {
+  const command = findCommand(CLIENT_COMMANDS, topic)?.command;
+  if (command !== undefined) {
+    // Pipelines need a shell.
+    const examples = command.examples.filter((line) => !line.includes(" | ")).map(stripProgramName);
+    return formatPage({ ...command, examples }, columns, "");
+  }
+  const commands = topic.length === 0 ? CLIENT_COMMANDS : findSubcommands(CLIENT_COMMANDS, topic[0]);
+  if (commands.length === 0) await rejectUnknownCommand(CLIENT_COMMANDS, topic);
+  return paragraphs([
+    ...formatGroups(
+      commands.map((one) => ({ ...one, name: [one.name, ...one.parameters].join(" ") })),
       columns,
     ),
-  ].join("\n\n") + "\n";
+    foldText(
+      `Type help COMMAND for details, and exit or Ctrl-D to quit. A number before a command selects a node: 2 status.
+Quote arguments that contain spaces. Tab completes commands, keys and node IDs. The up arrow recalls earlier
+lines, except those that start with a space. Ctrl-C cancels the running command.`,
+      columns,
+    ),
+  ]);
 }
 
-function page(
-  { summary, aliases = [], details, examples }: CommandText,
-  name: string,
-  usage: readonly string[],
+/** Rewrites the commands in `text` as they are typed in the REPL. */
+export function stripProgramName(text: string): string {
+  const names = nextWords(CLIENT_COMMANDS).map(({ name }) => name).join("|");
+  return text.replaceAll(new RegExp(`\\bdrafty (?=(?:${names})\\b)`, "g"), "");
+}
+
+function formatGroups(commands: readonly CommandText[], columns: number): string[] {
+  return Object.entries(GROUPS).flatMap(([group, title]) => {
+    const rows = commands.filter((command) => command.group === group).map(rowOf);
+    return rows.length === 0 ? [] : [`${title}:\n${foldList(rows, columns)}`];
+  });
+}
+
+function formatPage(
+  command: CommandText & Pick<Command, "commands">,
   columns: number,
-  lists: readonly string[],
+  prefix = "drafty ",
 ): string {
-  const also = aliases.length === 0 ? "" : ` (also: ${aliases.join(", ")})`;
-  // A folded command ends its lines with a backslash, so that people can copy it.
-  const shown = examples.map((line) => foldLine(`  ${line}`, columns, " \\"));
-  return [
-    foldText(`${name}: ${summary}${also}`, columns),
-    `Usage:\n${usage.map((line) => usageLine(line, columns)).join("\n")}`,
-    ...lists,
-    ...(details === undefined ? [] : [foldText(details, columns)]),
-    `Examples:\n${shown.join("\n")}`,
-  ].join("\n\n") + "\n";
+  const { name, summary, aliases, options, commands, details, examples } = command;
+  const usage = (command.usage ?? [usageOf(name, command)]).map((line) => usageLine(prefix + line, columns));
+  return paragraphs([
+    foldText(`${prefix}${name}: ${summary}${aliases ? ` (also: ${aliases.join(", ")})` : ""}`, columns),
+    `Usage:\n${usage.join("\n")}`,
+    commands && `Commands:\n${foldList(commands.map(rowOf), columns)}`,
+    `Options:\n${optionList([...options, HELP_OPTION], columns)}`,
+    "loadAction" in command &&
+    foldText("For --server, --timeout, --json and other shared options: drafty help client", columns),
+    details && foldText(details, columns),
+    // Backslashes keep a wrapped example valid in a shell.
+    `Examples:\n${examples.map((line) => foldLine(`  ${line}`, columns, " \\")).join("\n")}`,
+  ]);
+}
+
+function paragraphs(texts: readonly (string | false | undefined)[]): string {
+  return `${texts.filter(Boolean).join("\n\n")}\n`;
 }
 
 /** Folds a usage line, but never within brackets. */

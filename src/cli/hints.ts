@@ -54,9 +54,9 @@ export function hintOf(error: DraftyError): string | undefined {
     case "noConfiguration":
       return "give the path of a cluster.toml, or leave --config out";
     case "badConfiguration":
-      return hinted.field.endsWith("id_pin") ? "drafty client status shows them" : undefined;
+      return hinted.field.endsWith("expected_uid") ? "drafty status shows them" : undefined;
     case "nodeWithoutCluster":
-      return `to add it to a running cluster: drafty client register ${hinted.node} HOST:PEER:CLIENT, then start it ` +
+      return `to add it to a running cluster: drafty member add ${hinted.node} HOST:PEER:CLIENT, then start it ` +
         "with --join HOST:CLIENT of another node";
     case "foreignAddress":
       return 'listen = "0.0.0.0" in cluster.toml, or --listen 0.0.0.0:PEER:CLIENT';
@@ -93,9 +93,9 @@ export function hintOf(error: DraftyError): string | undefined {
     case "contradicted":
       return 'keep it: "drafty log" shows its entries. To take part again, the node needs another, empty one';
     case "removed":
-      return `to bring it back, register it again: drafty client register ${hinted.node} HOST:PEER:CLIENT`;
+      return `to bring it back, add it again: drafty member add ${hinted.node} HOST:PEER:CLIENT`;
     case "rejected":
-      return hinted.reason === "notU64" ? "drafty client put K N --as u64 makes it one" : undefined;
+      return hinted.reason === "notU64" ? "drafty put K N --as u64 makes it one" : undefined;
     case "outcomeUnknown":
       return "a write that had a --guid is safe to repeat with the same one";
     case "badRequest":
@@ -119,9 +119,9 @@ const DISK_HINTS: Readonly<Record<Exclude<FileSystemErrorCode, Shortage>, string
 function hintOfRefusal(reason: string): string | undefined {
   switch (reason) {
     case "alreadyMember":
-      return "drafty client move N HOST:PEER:CLIENT";
+      return "drafty member update N HOST:PEER:CLIENT";
     case "cleartextToken":
-      return "set DRAFTY_TLS_CA to the CA certificate's path, or pass --insecure";
+      return "set DRAFTY_TLS_CA to the CA certificate's path, or pass --insecure if the network is trusted";
     case "noConsole":
       return "start it with --console, or with console = true in its cluster.toml";
     default:
@@ -133,10 +133,10 @@ function hintOfRefusal(reason: string): string | undefined {
 export function adviceOf(notice: NodeNotice): string {
   switch (notice.code) {
     case "foundElsewhere":
-      return `tell the others (drafty client move ${notice.node} ${notice.listensAt}), ` +
+      return `tell the others (drafty member update ${notice.node} ${notice.listensAt}), ` +
         `or start it with --listen ${notice.instead}`;
     case "notRegistered":
-      return `drafty client --server ${notice.registerAt} register ${notice.node} HOST:PEER:CLIENT`;
+      return `drafty member add ${notice.node} HOST:PEER:CLIENT --server ${notice.registerAt}`;
   }
 }
 
@@ -146,13 +146,13 @@ export function clusterAdviceOf(notice: ClusterNotice): string {
     case "learnerNotBegun":
       // This program runs only the key-value store.
       return notice.machine === undefined
-        ? `start it with drafty --node ${notice.node} --join ${notice.joinAt}`
+        ? `start it with drafty serve --node ${notice.node} --join ${notice.joinAt}`
         : plainAdviceOf(notice);
     case "notMember":
-      return `drafty client register ${notice.node} HOST:PEER:CLIENT makes it one`;
+      return `drafty member add ${notice.node} HOST:PEER:CLIENT makes it one`;
     case "membersMoved":
       return "start enough nodes where the members have them (--listen), " +
-        "then tell the others of one move after the other (drafty client move)";
+        "then tell the others of one move after the other (drafty member update)";
     case "copiesWait":
       return `"drafty adopt" lets ${nodeList(notice.copied)} go on without ${
         forCount(notice.away.length, "it", "them")

@@ -8,11 +8,18 @@ import { listOf } from "../diagnostics/explain/phrases.ts";
 import { requireDenoVersion } from "../platform/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
 import { isGiven, parseArguments } from "./arguments.ts";
-import { CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
-import { type Command, commandNamed, optionsOf } from "./command.ts";
-import { COMMANDS, NODE_COMMAND } from "./commands.ts";
-import { endOfError, EXIT_CODES, nearest, sentenceOf, UsageError } from "./errors.ts";
-import { helpColumns, helpOf, helpOfRequest, overview } from "./help.ts";
+import { acceptedOptions, CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
+import {
+  type Command,
+  type CommandText,
+  findCommand,
+  findSubcommands,
+  optionsOf,
+  rejectUnknownCommand,
+} from "./command.ts";
+import { CLIENT_COMMAND, COMMANDS, SERVE_COMMAND } from "./commands.ts";
+import { endOfError, EXIT_CODES, sentenceOf, UsageError } from "./errors.ts";
+import { formatHelp, helpColumns } from "./help.ts";
 import { type CliIo, ClosedPipe } from "./terminal/io.ts";
 import { endOnSignals } from "./commands/serve/stop_signals.ts";
 import { isNodeNumber } from "./values.ts";
@@ -40,117 +47,85 @@ async function run(args: readonly string[], io: CliIo): Promise<number> {
   const [first, ...rest] = args;
   const columns = helpColumns(io.columns);
   if (first === undefined) {
-    io.err(overview(NODE_COMMAND, COMMANDS, columns));
+    io.err(await formatHelp(COMMANDS, [], columns));
     return EXIT_CODES.usage;
   }
   switch (first.toLowerCase()) {
     case "--version":
     case "-v":
     case "version":
-      refuseMore(first, rest);
+      if (rest.length > 0) throw new UsageError(`unexpected argument "${rest[0]}" after ${first}`);
       io.out(`drafty ${VERSION}\n`);
       return EXIT_CODES.done;
     case "--help":
     case "-h":
     case "help":
-      io.out(await helpText(rest, columns));
+      io.out(await formatHelp(COMMANDS, rest, columns));
       return EXIT_CODES.done;
-    case "status": // like `explain` it is about the whole cluster, so people look for it here
-      return await run(["client", ...args], io);
   }
   requireDenoVersion();
-  const isNode = first.startsWith("-");
-  if (isNode) refuseBeforeCommand(args);
-  const command = isNode ? NODE_COMMAND : await topCommandNamed(first);
-  const given = await parseArguments(isNode ? args : rest, optionsOf(command), (option) => {
-    return hintOfProgram(command, rest) ?? ownerOf(option);
-  }, helpPageOf(command, rest));
-  const topics = command.commands === undefined
-    ? []
-    : given.positionals.filter((word) => !isNodeNumber(word));
+  const [command, words] = await resolveCommand(args);
+  const { commands = [] } = command;
+  // The arguments are not parsed yet, so this is only good enough for hints.
+  const guess = findAnywhere(commands, words) ?? command;
+  const given = await parseArguments(
+    words,
+    optionsOf(command),
+    (option) => unknownOptionHint(option, guess, words),
+    `drafty help ${guess.name}`,
+  );
+  const topics = commands.length === 0 ? [] : given.positionals.filter((word) => !isNodeNumber(word));
+  const request = findCommand(commands, topics)?.command;
   if (given.flags.has("help") || topics[0]?.toLowerCase() === "help") {
-    const asked = given.flags.has("help") ? topics.slice(0, 1) : topics.slice(1);
-    io.out(await helpText([command.name, ...asked], columns));
+    const topic = given.flags.has("help") ? request?.name.split(" ") ?? topics.slice(0, 1) : topics.slice(1);
+    io.out(await formatHelp(COMMANDS, [command.name, ...topic], columns));
     return EXIT_CODES.done;
   }
-  const request = commandNamed(command.commands ?? [], topics[0] ?? "");
-  if (command.hearsSignals !== true && request?.hearsSignals !== true) endOnSignals();
+  if ((request ?? command).hearsSignals !== true) endOnSignals();
   return await (await command.load())(given, io);
 }
 
-/** The text of `drafty help`, with or without a topic. */
-async function helpText(topics: readonly string[], columns: number): Promise<string> {
-  const [topic, request, ...more] = topics;
-  if (topic === undefined || topic.toLowerCase() === "help") return overview(NODE_COMMAND, COMMANDS, columns);
-  if (topic === "node" || topic === NODE_COMMAND.name) return helpOf(NODE_COMMAND, columns);
-  const asked = commandNamed(CLIENT_COMMANDS, topic);
-  if (asked !== undefined && commandNamed(COMMANDS, topic) === undefined) {
-    refuseMore(`help ${topic}`, topics.slice(1));
-    return helpOfRequest(asked, columns);
+/** Returns the command to load and its arguments. `drafty put K V` runs as `drafty put K V`. */
+async function resolveCommand(args: readonly string[]): Promise<[Command, readonly string[]]> {
+  const [first = ""] = args;
+  if (first.startsWith("-")) {
+    const misplaced = findAnywhere(COMMANDS, args);
+    if (
+      misplaced === undefined || SERVE_COMMAND.options.some(({ name }) => first.split("=")[0] === `--${name}`)
+    ) {
+      return [SERVE_COMMAND, args];
+    }
+    throw new UsageError(`options come after the command: drafty ${misplaced.name} ${first} ...`);
   }
-  const command = await topCommandNamed(topic);
-  if (request === undefined) return helpOf(command, columns);
-  if (command.commands === undefined) refuseMore(`help ${topic}`, topics.slice(1));
-  refuseMore(`help ${topic} ${request}`, more);
-  const { clientCommandNamed } = await import("./commands/client/client_request.ts");
-  return helpOfRequest(await clientCommandNamed(request), columns);
-}
-
-async function topCommandNamed(name: string): Promise<Command> {
-  const command = commandNamed(COMMANDS, name);
-  if (command !== undefined) return command;
-  if (name === "node") throw new UsageError("node is an option: drafty --node N");
-  if (["server", "serve", "start", "run", "agent"].includes(name.toLowerCase())) {
-    throw new UsageError(`unknown command ${name}; to run a node: drafty --node N`);
-  }
-  const request = commandNamed(CLIENT_COMMANDS, name);
-  if (request !== undefined) {
-    throw new UsageError(`${name} is a command of the client: drafty client ${request.name}`);
-  }
-  if (isNodeNumber(name)) {
+  if (isNodeNumber(first)) {
     throw new UsageError(
-      `unknown command ${name}; to run node ${name}: drafty --node ${name}; to ask it: drafty client ${name}`,
+      `unknown command ${first}; to run that node: drafty serve --node ${first}; to connect to it: drafty client ${first}`,
     );
   }
-  const topNames = [...COMMANDS.map((command) => command.name), "help"];
-  const near = await nearest(name, [...COMMANDS, "help", ...CLIENT_COMMANDS]);
-  if (near === undefined) throw new UsageError(`unknown command ${name}; see drafty help`);
-  throw new UsageError(
-    `unknown command ${name}; did you mean ${topNames.includes(near) ? "" : "client "}${near}?`,
-  );
+  if (findSubcommands(CLIENT_COMMANDS, first).length > 0) return [CLIENT_COMMAND, args];
+  const { command, rest } = findCommand(COMMANDS, args) ?? await rejectUnknownCommand(COMMANDS, args);
+  const { load } = command;
+  return load === undefined
+    ? [CLIENT_COMMAND, args]
+    : [{ ...command, load, options: acceptedOptions(command) }, rest];
 }
 
-/** The command that shows the help for what was typed: "drafty help client get". */
-function helpPageOf({ name, commands = [] }: Command, words: readonly string[]): string {
-  if (name === NODE_COMMAND.name) return "drafty help";
-  const request = words.map((word) => commandNamed(commands, word)).find((one) => one !== undefined);
-  return ["drafty help", name, ...(request === undefined ? [] : [request.name])].join(" ");
+function findAnywhere(commands: readonly CommandText[], words: readonly string[]): CommandText | undefined {
+  return words.keys().map((i) => findCommand(commands, words.slice(i, i + 2))?.command).find(Boolean);
 }
 
-/** For "client lock NAME ls -l": says that the option may belong to the program that the command starts. */
-function hintOfProgram({ commands = [] }: Command, words: readonly string[]): string | undefined {
-  const request = commandNamed(commands, words.find((word) => commandNamed(commands, word)) ?? "");
-  const [usage = ""] = request?.usage ?? [];
-  if (!usage.includes(" -- ") || words.includes("--")) return undefined;
-  return `a program with options comes after --: drafty ${usage}`;
-}
-
-/** The command that has this option, if another one lacks it. */
-function ownerOf(option: string): string | undefined {
-  const owners = [NODE_COMMAND, ...COMMANDS].filter((command) =>
-    optionsOf(command).some(({ name }) => name === option)
-  );
-  if (owners.length === 0) return undefined;
-  return `it goes with ${listOf(owners.map(({ name }) => `drafty ${name}`))}`;
-}
-
-/** For "drafty --json client status": refuses options that belong to the command after them. */
-function refuseBeforeCommand(args: readonly string[]): void {
-  const at = args.findIndex((arg) => commandNamed(COMMANDS, arg) !== undefined);
-  const [first = "", command = ""] = [args[0], args[at]];
-  const isOfNode = NODE_COMMAND.options.some(({ name }) => first.startsWith(`--${name}`));
-  if (at < 0 || isOfNode) return;
-  throw new UsageError(`options come after the command: drafty ${command} ${args.slice(0, at).join(" ")}`);
+/** The option may belong to a wrapped program (`drafty lock NAME ls -l`) or to another command. */
+function unknownOptionHint(
+  option: string,
+  command: CommandText,
+  words: readonly string[],
+): string | undefined {
+  const [usage = ""] = command.usage ?? [];
+  if (usage.includes(" -- ") && !words.includes("--")) {
+    return `put -- before a program that has options: drafty ${usage}`;
+  }
+  const owners = COMMANDS.filter(({ options }) => options.some(({ name }) => name === option));
+  return owners.length === 0 ? undefined : `it is an option of ${listOf(owners.map(({ name }) => name))}`;
 }
 
 /**
@@ -160,12 +135,7 @@ function refuseBeforeCommand(args: readonly string[]): void {
 function requireText(args: readonly string[]): void {
   const broken = args.find((arg) => arg.includes("\ufffd"));
   if (broken === undefined) return;
-  const hint = args.includes("client")
-    ? "give a key as text, and a value on standard input (drafty client put K -) or from a file (--from FILE)"
-    : "give text";
-  throw new UsageError(`"${broken}" holds bytes that are no UTF-8 text; ${hint}`);
-}
-
-function refuseMore(after: string, more: readonly string[]): void {
-  if (more[0] !== undefined) throw new UsageError(`unexpected "${more[0]}" after ${after}; leave it out`);
+  throw new UsageError(
+    `"${broken}" is not valid UTF-8; pass binary keys with --escaped, and binary values on standard input or with --from FILE`,
+  );
 }

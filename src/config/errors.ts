@@ -26,7 +26,7 @@ export class ConfigError extends DraftyError {
   override readonly fault = "operator";
   /** The path of the file, or the name of the text. */
   readonly source: string;
-  /** The wrong setting, such as "cluster.id_pin"; "" if the error concerns no single setting. */
+  /** The wrong setting, such as "cluster.expected_uid"; "" if the error concerns no single setting. */
   readonly field: string;
 
   /** `problem` names the mistake, the value, and what would be right. */

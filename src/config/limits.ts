@@ -5,6 +5,7 @@
  */
 import { MAX_SUBSCRIPTIONS } from "../../packraft/mod.ts";
 import type { Table } from "./fields.ts";
+import { SETTINGS } from "./settings.ts";
 
 /** What connections can make one node hold and do. */
 export interface Limits {
@@ -60,13 +61,13 @@ export const LIMIT_SETTINGS: Readonly<Record<string, Setting>> = {
   peer_connections: { name: "peerConnections", usual: 256, min: 32, max: MAX_CONNECTIONS },
   http_connections: { name: "httpConnections", usual: 1_024, min: 16, max: MAX_CONNECTIONS },
   connections_per_address: { name: "connectionsPerAddress", usual: 512, min: 8, max: MAX_CONNECTIONS },
-  new_connections: { name: "newConnections", usual: 256, min: 8, max: MAX_CONNECTIONS },
+  pending_connections: { name: "newConnections", usual: 256, min: 8, max: MAX_CONNECTIONS },
   frame_timeout_ms: { name: "frameTimeoutMs", usual: 5_000, min: 100, max: 600_000, what: MILLISECONDS },
   idle_timeout_ms: { name: "idleTimeoutMs", usual: 60_000, min: 1_000, max: 86_400_000, what: MILLISECONDS },
   // The protocol allows no more, and the least is enough for puts that share a frame. Long values need more.
   frame_bytes: { name: "frameBytes", usual: 4 * MIB, min: 64 * 1024, max: 4 * MIB, what: BYTES },
   requests_in_flight: { name: "requestsInFlight", usual: 4_096, min: 1, max: 65_536 },
-  long_answers: { name: "longAnswers", usual: 64, min: 1, max: 4_096 },
+  large_responses: { name: "longAnswers", usual: 64, min: 1, max: 4_096 },
   subscriptions: { name: "subscriptions", usual: MAX_SUBSCRIPTIONS, min: 1, max: MAX_SUBSCRIPTIONS },
 };
 
@@ -75,7 +76,7 @@ export const DEFAULT_LIMITS: Limits = limitsBy((_key, { usual }) => usual, undef
 
 /** @throws {ConfigError} for the first mistake */
 export function limitsOf(table: Table): Limits {
-  table.allowOnly(["memory_bytes", ...Object.keys(LIMIT_SETTINGS)]);
+  table.allowOnly(Object.keys(SETTINGS.limits));
   const read = (key: string, { usual, min, max, what = "a whole number" }: Setting) =>
     table.has(key) ? table.wholeNumber(key, { min, max, what }) : usual;
   const memoryBytes = table.has("memory_bytes") ? table.wholeNumber("memory_bytes", MEMORY_BYTES) : undefined;

@@ -11,6 +11,7 @@ import { limitsOf } from "./limits.ts";
 import { type Preset, PRESET_NAMES, PRESETS } from "./presets.ts";
 import { isAnyAddress } from "./addresses/wildcard_address.ts";
 import { plainHostOf } from "./addresses/host_normalization.ts";
+import { SETTINGS } from "./settings.ts";
 import { tomlRoot } from "./toml_root.ts";
 
 /** The greatest number of nodes. With each further node, a write has to wait for more of them. */
@@ -25,21 +26,6 @@ const MAX_HEARTBEAT_MS = 10_000;
 const MAX_LINGER_MS = 4_000;
 const MAX_ELECTION_TIMEOUT_MS = 600_000;
 const MAX_PATH_BYTES = 4_096;
-
-const CLUSTER_KEYS = [
-  "id",
-  "id_pin",
-  "preset",
-  "heartbeat_ms",
-  "election_timeout_ms",
-  "linger_ms",
-  "read_from",
-  "watch_history_bytes",
-  "console",
-  "log_messages",
-  "polite",
-  "insecure",
-];
 
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 64 * MIB;
@@ -59,16 +45,16 @@ const PORT = { min: 1, max: 65_535, what: "a port" };
  */
 export function parseClusterConfig(text: string, source: string): ClusterConfig {
   const root = tomlRoot(text, source);
-  root.allowOnly(["cluster", "access", "tls", "limits", "storage", "nodes"]);
+  root.allowOnly(Object.keys(SETTINGS));
 
   const cluster = root.table("cluster");
-  cluster.allowOnly(CLUSTER_KEYS);
+  cluster.allowOnly(Object.keys(SETTINGS.cluster));
   const preset: Preset =
     PRESETS[cluster.has("preset") ? cluster.oneOf("preset", PRESET_NAMES) : "production"];
   const access = root.table("access");
-  access.allowOnly(["tokens"]);
+  access.allowOnly(Object.keys(SETTINGS.access));
   const storage = root.table("storage");
-  storage.allowOnly(["directory", "segment_bytes", "snapshot_after_bytes"]);
+  storage.allowOnly(Object.keys(SETTINGS.storage));
   const heartbeatMs = cluster.has("heartbeat_ms")
     ? cluster.wholeNumber("heartbeat_ms", {
       min: 1,
@@ -79,7 +65,7 @@ export function parseClusterConfig(text: string, source: string): ClusterConfig 
   return {
     source,
     clusterId: cluster.has("id") ? cluster.text("id", MAX_CLUSTER_ID_BYTES) : "drafty",
-    idPin: cluster.has("id_pin") ? cluster.clusterUid("id_pin") : undefined,
+    idPin: cluster.has("expected_uid") ? cluster.clusterUid("expected_uid") : undefined,
     heartbeatMs,
     electionTimeoutMs: electionTimeoutOf(cluster, heartbeatMs, preset),
     lingerMs: cluster.has("linger_ms")
@@ -146,7 +132,7 @@ function directoryOf(storage: Table): string {
 }
 
 function tlsOf(table: Table): TlsConfig {
-  table.allowOnly(["ca", "cert", "key", "optional"]);
+  table.allowOnly(Object.keys(SETTINGS.tls));
   const [given, missing] = table.has("cert") ? ["cert", "key"] : ["key", "cert"];
   if (table.has(given) && !table.has(missing)) {
     throw table.missing(
@@ -193,7 +179,7 @@ function nodesOf(root: Table, source: string): NodeAddress[] {
 }
 
 function nodeOf(table: Table): NodeAddress {
-  table.allowOnly(["id", "host", "listen", "peer_port", "client_port", "http_port"]);
+  table.allowOnly(Object.keys(SETTINGS.nodes));
   return {
     id: table.wholeNumber("id", { min: 1, max: MAX_NODE_ID, what: "a node id" }),
     host: findableHostOf(table),

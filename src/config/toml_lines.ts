@@ -1,6 +1,5 @@
 /**
- * Finds the line of each key and table in a TOML text. The parser returns values without lines, and takes the last of
- * two equal keys. This file finds the line for an error message, and notices repeated keys, which TOML forbids.
+ * Finds the line of each TOML key and table for error messages, because the parser does not report positions.
  *
  * A path joins the keys from the root by dots. An element of an array of tables has its number, from 1:
  * `nodes[2].peer_port`. A key inside an inline table counts as the key that holds that table.
@@ -12,8 +11,6 @@
 export interface TomlLines {
   /** The line of `path`. If it has none, the line of the nearest table around it, or 1. */
   lineOf(path: string): number;
-  /** The first key or table that occurs twice. */
-  readonly repeated: { readonly path: string; readonly line: number; readonly firstLine: number } | undefined;
 }
 
 const HEADER = /^\s*(\[{1,2})\s*([^\[\]]+?)\s*\]{1,2}/;
@@ -22,15 +19,8 @@ const KEY = /^\s*((?:"[^"]*"|'[^']*'|[\w-]+)(?:\s*\.\s*(?:"[^"]*"|'[^']*'|[\w-]+
 export function tomlLines(text: string): TomlLines {
   const lines = new Map<string, number>();
   const counts = new Map<string, number>();
-  let repeated: TomlLines["repeated"];
   let table = "";
   const skip = new ValueSkipper();
-
-  function noteLine(path: string, line: number): void {
-    const firstLine = lines.get(path);
-    if (firstLine === undefined) lines.set(path, line);
-    else repeated ??= { path, line, firstLine };
-  }
 
   text.split(/\r?\n/).forEach((content, index) => {
     const line = index + 1;
@@ -43,16 +33,16 @@ export function tomlLines(text: string): TomlLines {
         counts.set(table, count);
         table = `${table}[${count}]`;
       }
-      return noteLine(table, line);
+      lines.set(table, line);
+      return;
     }
     const key = KEY.exec(content);
     if (key === null) return;
-    noteLine((table === "" ? "" : table + ".") + plainKey(key[1] ?? ""), line);
+    lines.set((table === "" ? "" : table + ".") + plainKey(key[1] ?? ""), line);
     skip.follow(content.slice(key[0].length));
   });
 
   return {
-    repeated,
     lineOf(path) {
       for (let at = path; at !== ""; at = parentOf(at)) {
         const line = lines.get(at) ?? lines.get(`${at}[1]`);

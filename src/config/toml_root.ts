@@ -6,16 +6,14 @@
 import { parse, TomlError } from "smol-toml";
 import { ConfigError } from "./errors.ts";
 import { Table } from "./fields.ts";
-import { type TomlLines, tomlLines } from "./toml_lines.ts";
+import { tomlLines } from "./toml_lines.ts";
 
 /** The TOML parser quotes the text at the error, however long it is. */
 const MAX_PROBLEM_CHARACTERS = 200;
 
 /** @param source the name of the text in errors: the path of the file */
 export function tomlRoot(text: string, source: string): Table {
-  const lines = tomlLines(text);
-  refuseRepetition(lines, source);
-  return new Table("", parsed(text, source), source, lines);
+  return new Table("", parsed(text, source), source, tomlLines(text));
 }
 
 function parsed(text: string, source: string): Record<string, unknown> {
@@ -37,15 +35,5 @@ function problemOf({ message }: TomlError): string {
   return message.replace(/\n[^]*/, "").replace("Invalid TOML document: ", "").slice(
     0,
     MAX_PROBLEM_CHARACTERS,
-  );
-}
-
-/** TOML forbids repeated keys. The parser silently takes the last one, which may not be the one that was meant. */
-function refuseRepetition({ repeated }: TomlLines, source: string): void {
-  if (repeated === undefined) return;
-  throw new ConfigError(
-    source,
-    `${repeated.path} stands on line ${repeated.firstLine} already; remove one of the two`,
-    { line: repeated.line, field: repeated.path },
   );
 }

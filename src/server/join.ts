@@ -157,7 +157,7 @@ async function requireOwnCluster(client: JoiningClient, { config }: NodeOptions)
   if (clusterUid === "") {
     throw new FailedPreconditionError("the node to join does not know the uid of its cluster yet");
   }
-  refuse(`with the uid ${clusterUid}`, `id_pin ${idPin}`);
+  refuse(`with the uid ${clusterUid}`, `expected_uid ${idPin}`);
 }
 
 function hasMember({ members }: Pick<Configuration, "members">, node: number, wanted?: "voter"): boolean {

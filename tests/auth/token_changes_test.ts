@@ -15,8 +15,8 @@ const FIELDS = {
     "[]",
     '[{ prefix = "a" }]',
     '[{ prefix = "b" }]',
-    '[{ prefix = "a" }, { space = "one" }]',
-    '[{ prefix = "a" }, { space = "two" }]',
+    '[{ prefix = "a" }, { database = "one" }]',
+    '[{ prefix = "a" }, { database = "two" }]',
   ),
   /** Empty removes the identity, two secrets are a rotation in progress, and "" allows only a certificate. */
   secrets: fc.shuffledSubarray(["old", "new", ""]),

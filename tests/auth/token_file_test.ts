@@ -18,7 +18,7 @@ Deno.test("a token file says the same after writing as before", () => {
       name: "db",
       role: "read",
       tokenHash: undefined,
-      scope: { space: "db", prefix: ["users", 1, true] },
+      scope: { database: "db", prefix: ["users", 1, true] },
     }),
   ].join("\n");
   assertEquals(parseTokenFile(text, "t"), [
@@ -46,7 +46,7 @@ Deno.test("a wrong token file is refused with the place, and without what may be
   golden("invalid-hash", messageOf(token('role = "read"\nsha256 = "drafty_secret"')));
   golden("duplicate-name", messageOf(token('role = "read"') + token('role = "write"')));
   golden("list-prefix", messageOf(token('role = "read"\nscopes = [{ prefix = ["a"] }]')));
-  golden("string-prefix", messageOf(token('role = "read"\nscopes = [{ space = "db", prefix = "a" }]')));
+  golden("string-prefix", messageOf(token('role = "read"\nscopes = [{ database = "db", prefix = "a" }]')));
   golden("scoped-admin", messageOf(token('role = "admin"\nscopes = [{}]')));
 });
 

@@ -1,7 +1,7 @@
 /** The completion scripts, asked by the shells that they are for. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
-import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
+import { COMMANDS } from "../../src/cli/commands.ts";
 import { contextsOf } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
@@ -14,6 +14,9 @@ const { isAllowed, named } = await permitted("run", "write", "read", "env");
 
 /** What follows `drafty`, and what has to be offered. */
 const OFFERS: readonly (readonly [typed: readonly string[], offered: readonly string[]])[] = [
+  [["mem"], ["member"]],
+  [["member", "a"], ["add"]],
+  [["leader", "transfer", "--ti"], ["--timeout"]],
   [["cl"], ["client"]],
   [["client", "2", "pu"], ["put", "putrnd"]],
   [["client", "--node", "1", "li"], ["list"]],
@@ -67,10 +70,11 @@ Deno.test("zsh gets each backslash of a description twice, because it takes one 
 });
 
 Deno.test("whatever help knows can be completed", () => {
-  const client = contextsOf({ commands: COMMANDS, node: NODE_COMMAND }).find(({ after }) =>
-    after === "client"
+  const completed = contextsOf(COMMANDS).flatMap(({ after, words }) =>
+    words.map(({ name }) => `${after} ${name}`.trim())
   );
-  assertEquals(client?.words.map(({ name }) => name), CLIENT_COMMANDS.map(({ name }) => name));
+  const names = [...COMMANDS.map(({ name }) => name), ...CLIENT_COMMANDS.map(({ name }) => `client ${name}`)];
+  assertEquals(names.filter((name) => !completed.includes(name)), []);
 });
 
 Deno.test("a shell that is not known is refused with those that are", async () => {

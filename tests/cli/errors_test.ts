@@ -28,7 +28,7 @@ const DISPUTED = new DivergedError({ kind: "disputed", by: [2], index: 9 });
 Deno.test("an error of a lower layer says what is wrong, and the command line adds what to do", () => {
   const cases: [DraftyError, exitCode: number][] = [
     [new ConfigError("x.toml", "no such file", { code: "noConfiguration" }), 3],
-    [new ConfigError("x.toml", "is not a uid", { field: "cluster.id_pin" }), 3],
+    [new ConfigError("x.toml", "is not a uid", { field: "cluster.expected_uid" }), 3],
     [new UnknownNodeError(4, "there is no node 4"), 3],
     [new CorruptLogError(DAMAGE, "data/2", 2), 5],
     [new DataDirectoryError("data/2", "is not there", "unfinishedRecovery"), 4],

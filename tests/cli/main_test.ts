@@ -3,7 +3,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { withoutTokens } from "../../src/config/secrets.ts";
 import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
 import type { CommandText } from "../../src/cli/command.ts";
-import { COMMANDS, NODE_COMMAND } from "../../src/cli/commands.ts";
+import { COMMANDS } from "../../src/cli/commands.ts";
 import { EXIT_CODES } from "../../src/cli/errors.ts";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
@@ -22,7 +22,13 @@ const USAGE_ERRORS = [
   "client get k --seeds 4",
   "--node 1 --stale",
   "node 1",
-  "put k v",
+  "member",
+  "member rm 3",
+  "member add 4",
+  "leader",
+  "regster",
+  "serve 1",
+  "explain 1 2",
   "--nod 1",
   "-x",
   "--node",
@@ -41,7 +47,7 @@ const USAGE_ERRORS = [
   "help client put k",
   "help put k",
   "help log put",
-  "del k",
+  "del a b",
   "help me",
   "help clent",
   "demo fast",
@@ -188,7 +194,7 @@ Deno.test("drafty help, --help and -h list every command", async () => {
     const { exitCode, out, err } = await run(...args);
     assertEquals([exitCode, err], [0, ""]);
     for (const command of COMMANDS) assertStringIncludes(out, `  ${command.name} `);
-    assertStringIncludes(out, "--node N");
+    golden("overview", out.replace(VERSION, "VERSION"));
   }
 });
 
@@ -204,32 +210,30 @@ function assertDescribes(text: string, { options, usage = [], examples }: Comman
   for (const example of examples) assertStringIncludes(unfolded(text), ` ${example} `);
 }
 
-for (const command of [NODE_COMMAND, ...COMMANDS]) {
+for (const command of COMMANDS) {
   Deno.test(`drafty help ${command.name} shows its usage, each option and examples, as does its --help`, async () => {
-    const { exitCode, out, err } = await run("help", command.name);
+    const { exitCode, out, err } = await run("help", ...command.name.split(" "));
     assertEquals([exitCode, err], [0, ""]);
     assertDescribes(out, command);
-    const args = command === NODE_COMMAND ? ["--node", "1", "--help"] : [command.name, "--help"];
+    const args = [...command.name.split(" "), "--help"];
     assertEquals((await run(...args)).out, out);
   });
 }
 
 for (const command of CLIENT_COMMANDS) {
   Deno.test(`drafty help client ${command.name} is a page of its own, however it is asked for`, async () => {
-    const { exitCode, out, err } = await run("help", "client", command.name);
+    const { exitCode, out, err } = await run("help", "client", ...command.name.split(" "));
     assertEquals([exitCode, err], [0, ""]);
     assertDescribes(out, command);
-    assertStringIncludes(unfolded(out), `drafty client ${command.name}`);
+    assertStringIncludes(unfolded(out), `drafty ${command.name}`);
     assertStringIncludes((await run("help", "client")).out, `  ${command.name} `);
-    const { name } = command;
-    // "explain" has a page of its own: it is a command without "client" too.
-    const isOwn = COMMANDS.some((command) => command.name === name);
+    const words = command.name.split(" ");
     for (
       const args of [
-        ...(isOwn ? [] : [["help", name]]),
-        ["client", name, "--help"],
-        ["client", "help", name],
-        ["client", "2", name.toUpperCase(), "-h"],
+        ["help", ...words],
+        ["client", ...words, "--help"],
+        ["client", "help", ...words],
+        ["client", "2", ...words.map((word) => word.toUpperCase()), "-h"],
         ...(command.aliases ?? []).map((alias) => ["help", "client", alias]),
       ]
     ) {
@@ -245,8 +249,8 @@ Deno.test("client help is the page of the client", async () => {
 Deno.test("help is folded at blanks, on a screen of 80 and of 40 columns", async () => {
   const topics = [
     [],
-    ...[NODE_COMMAND, ...COMMANDS].map(({ name }) => [name]),
-    ...CLIENT_COMMANDS.map(({ name }) => ["client", name]),
+    ...COMMANDS.map(({ name }) => name.split(" ")),
+    ["member"],
   ];
   for (const topic of topics) {
     const wide = unfolded((await run("help", ...topic)).out);
@@ -291,5 +295,20 @@ Deno.test("no error repeats a token, wherever it was typed", async () => {
   for (const args of [[token], ["--node", "1", token], ["client", "--server", `${token}@a:1`, "ping"]]) {
     const { exitCode, err } = await run(...args);
     assertEquals([exitCode, err.includes("aB3"), err.includes(withoutTokens(token))], [2, false, true], err);
+  }
+});
+
+Deno.test("the original command names resolve to the canonical commands", async () => {
+  for (
+    const [original, canonical] of Object.entries({
+      "--node 1": "serve",
+      "client register": "member add",
+      "client deregister": "member remove",
+      "client move": "member update",
+      "client members": "member list",
+      "client transfer": "leader transfer",
+    })
+  ) {
+    assertStringIncludes((await run(...original.split(" "), "--help")).out, `drafty ${canonical}: `);
   }
 });

@@ -159,13 +159,13 @@ testOnLoopback("a malformed field in an import file is a short usage error", asy
   }
 });
 
-testOnLoopback("a malformed row in a SQLite file is reported as an unreadable file", async () => {
+testOnLoopback("a malformed row in a SQLite file is reported as invalid input", async () => {
   await using node = await startCluster();
   const { DatabaseSync } = await import("node:sqlite");
   for (const [at, row] of ["null, x'', 3, -1", "x'14', 7, 3, -1", "x'14', x'', 3, 'soon'"].entries()) {
     const path = `${node.folder}/${at}.sqlite`;
     using database = new DatabaseSync(path);
     database.exec(`create table kv (k, v, v_encoding, expiration_ms); insert into kv values (${row})`);
-    assertEquals(JSON.parse((await node.cli(["import", path, "--json"])).err).code, "ioFailed", row);
+    assertEquals(JSON.parse((await node.cli(["import", path, "--json"])).err).code, "badUsage", row);
   }
 });

@@ -9,7 +9,7 @@ const parse = (...positionals: string[]) => requestOf({ positionals, flags: new 
 Deno.test("words that could mean a key or a member are rejected", async () => {
   for (const word of ["remove", "REMOVE", "rm"]) await assertRejects(() => parse(word, "3"), UsageError);
   const { message } = await assertRejects(() => parse("delete", "member", "3"), UsageError);
-  assertNotMatch(message, /client 3 delete/);
+  assertNotMatch(message, /--node 3/);
 });
 
 Deno.test("no typo of a destructive command or option leads to a suggestion of one", async () => {
@@ -17,7 +17,7 @@ Deno.test("no typo of a destructive command or option leads to a suggestion of o
   // Derived from a real suggestion, so that rewording it cannot make this test vacuous.
   const [prefix] = (await suggestion("statux", ["status"])).split("status");
   assert(prefix);
-  const forbidden = new RegExp(`${RegExp.escape(prefix)}(client )?(${names.join("|")}|export)`);
+  const forbidden = new RegExp(`${RegExp.escape(prefix)}(${names.join("|")}|export|member (remove|update))`);
   for (const name of names) {
     for (let i = name.search(/\w/); i < name.length; i++) {
       const typo = [...name].with(i, "x").join("");

@@ -133,7 +133,7 @@ const BAD: readonly (readonly [name: string, text: string])[] = [
   ["misspelled-node-key", NODE_1.replace("client_port", "clientport")],
   ["ambiguous-node-key", NODE_1.replace("client_port", "port")],
   ["unknown-key", `[storage]\nzzz = 1\n${NODE_1}`],
-  ["limit-too-small", `[limits]\nnew_connections = 0\n${NODE_1}`],
+  ["limit-too-small", `[limits]\npending_connections = 0\n${NODE_1}`],
   ["misspelled-table", `${NODE_1}[storrage]\n`],
   ["misspelled-table-array", NODE_1.replace("nodes", "node")],
   ["top-level-key", `id = "x"\n${NODE_1}`],

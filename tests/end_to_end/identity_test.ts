@@ -200,7 +200,7 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       const pinned = other.writeConfig("pinned.toml", [address]);
       Deno.writeTextFileSync(
         pinned,
-        Deno.readTextFileSync(pinned).replace(/^id = .*$/m, `$&\nid_pin = "${clusterUid}"`),
+        Deno.readTextFileSync(pinned).replace(/^id = .*$/m, `$&\nexpected_uid = "${clusterUid}"`),
       );
       for (const config of [named, pinned]) {
         const { code, output } = await runDrafty([
@@ -218,12 +218,12 @@ testOnProcesses("a client never writes to a cluster that it does not mean", asyn
       const pinnedNode = ["--node", "1", "--config", pinned, "--data", other.dataDirectory];
       const { code, output } = await runDrafty(pinnedNode);
       assertEquals(code, 7, output);
-      assertMatch(output, /id_pin/);
+      assertMatch(output, /expected_uid/);
     });
   });
 });
 
-testOnProcesses("a node with id_pin and an empty disk takes nothing of another cluster", async () => {
+testOnProcesses("a node with expected_uid and an empty disk takes nothing of another cluster", async () => {
   await withCluster({}, async (cluster) => {
     using client = cluster.client();
     const acknowledged: Acknowledged[] = [];
@@ -233,7 +233,7 @@ testOnProcesses("a node with id_pin and an empty disk takes nothing of another c
     const config = cluster.writeConfig("pinned.toml", cluster.config.nodes);
     Deno.writeTextFileSync(
       config,
-      Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nid_pin = "${idPin}"`),
+      Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nexpected_uid = "${idPin}"`),
     );
     const before = await client.members();
     const data = `${cluster.directory}/pinned`;
@@ -241,7 +241,7 @@ testOnProcesses("a node with id_pin and an empty disk takes nothing of another c
     assertEquals(code, 7, output);
     assertEquals((await client.members()).members, before.members, "it has ended the life of our node 3");
     assertEquals(inspectDirectory(new DenoFileSystem(), `${data}/3`).lastIndex, 0);
-    assertMatch(output, new RegExp(`id_pin.*${idPin}`));
+    assertMatch(output, new RegExp(`expected_uid.*${idPin}`));
     await cluster.node(3).start();
     await assertAllAgree(cluster, acknowledged);
   });
@@ -281,11 +281,11 @@ testOnProcesses(
       // A pin does not make it theirs.
       Deno.writeTextFileSync(
         config,
-        Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nid_pin = "${theirs.clusterUid}"`),
+        Deno.readTextFileSync(config).replace(/^id = .*$/m, `$&\nexpected_uid = "${theirs.clusterUid}"`),
       );
       const pinned = await start();
       assertEquals([pinned.code, segments()], [7, before], pinned.output);
-      assertMatch(pinned.output, new RegExp(`${clusterUid}.*id_pin`));
+      assertMatch(pinned.output, new RegExp(`${clusterUid}.*expected_uid`));
       await cluster.node(3).start();
       await assertAllAgree(cluster, acknowledged);
     });

@@ -92,7 +92,11 @@ testOnProcesses(
       const demo = await run("./drafty demo", folder);
       assertEquals(demo.code, 0, demo.out);
       const advised = demo.out.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("./"));
-      assertEquals(advised, [...nodeLines, "./drafty client status", "./drafty help"]);
+      assertEquals(advised, [
+        ...nodeLines.map((line) => line.replace("--node", "serve --node")),
+        "./drafty status",
+        "./drafty help",
+      ]);
       assertEquals((await run("./drafty help", folder)).code, 0);
 
       const nodes = nodeLines.map((line) => {

@@ -60,6 +60,6 @@ testOnProcesses("docs/tour.md prints what it says that it prints", async () => {
 
 tidyTest("the tour passes every command of the store", () => {
   const typed = tour().map(({ command }) => command).join("\n");
-  const missing = STORE_COMMANDS.filter(({ name }) => !typed.includes(`drafty client ${name} `));
+  const missing = STORE_COMMANDS.filter(({ name }) => !typed.includes(`drafty ${name} `));
   assertEquals(missing.map(({ name }) => name), []);
 });

@@ -19,7 +19,7 @@ export async function writeTokens(path: string, tokens: readonly Token[]): Promi
   const texts = await Promise.all(tokens.map(async ({ token, prefix, ...grant }) => {
     const tokenHash = new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(token)));
     const scope = typeof prefix === "object"
-      ? { space: "default", prefix }
+      ? { database: "default", prefix }
       : prefix === undefined
       ? undefined
       : { prefix };

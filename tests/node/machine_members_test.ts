@@ -149,7 +149,7 @@ testOnLoopback("nor one of the same name, if its configuration pins another uid"
   const { clusterId, clusterUid } = await join.status();
   const idPin = "ab".repeat(16);
   const config = parseClusterConfig(
-    `[cluster]\nid = "${clusterId}"\nid_pin = "${idPin}"\n` +
+    `[cluster]\nid = "${clusterId}"\nexpected_uid = "${idPin}"\n` +
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`,
     "shop.toml",
   );
@@ -217,14 +217,14 @@ Deno.test("a uid that was never committed does not keep a node from its cluster"
 
 testOnLoopback("a node with a pin and without a cluster says that no new cluster can begin", async () => {
   const idPin = "ab".repeat(16);
-  await using cluster = new HttpCluster(3, `id_pin = "${idPin}"`);
+  await using cluster = new HttpCluster(3, `expected_uid = "${idPin}"`);
   await cluster.start(3);
   golden("pinned", cluster.log.lines({ event: "cluster_pinned" }));
 });
 
 testOnLoopback("with a pin, a node waits for one that does not know its cluster yet", async () => {
   await using fixture = new Fixture();
-  const toml = `[cluster]\nid_pin = "${"ab".repeat(16)}"\n` +
+  const toml = `[cluster]\nexpected_uid = "${"ab".repeat(16)}"\n` +
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = 1\nclient_port = 2\n`;
   const config = parseClusterConfig(toml, "shop.toml");
   const uids = ["", "", "cd".repeat(16)];

@@ -11,11 +11,10 @@
 import { withoutTokens } from "../../config/secrets.ts";
 import { VERSION } from "../../version.ts";
 import { type Arguments, isGiven } from "../arguments.ts";
-import { CLIENT_COMMANDS } from "../commands/client/client_commands.ts";
-import { clientCommandNamed, refuseOthersOptions } from "../commands/client/client_request.ts";
+import { refuseOthersOptions } from "../commands/client/client_request.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "../errors.ts";
 import { shownOn } from "../terminal/word_wrap.ts";
-import { helpColumns, helpOfPrompt, helpOfRequest } from "../help.ts";
+import { formatReplHelp, helpColumns, stripProgramName } from "../help.ts";
 import { type CliIo, ClosedPipe } from "../terminal/io.ts";
 import { jsonLine } from "../formats/json.ts";
 import { LineEditor } from "./line_editor.ts";
@@ -31,11 +30,6 @@ import { splitWords } from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
 const ENDS = ["exit", "quit"];
-/** How the commands are called outside the prompt, in examples and in advice. */
-const CALLED = new RegExp(
-  `\\bdrafty (?:client )?(?=(?:${CLIENT_COMMANDS.map(({ name }) => name).join("|")})\\b)`,
-  "g",
-);
 
 export async function runPrompt(given: Arguments, io: CliIo): Promise<number> {
   refuseOthersOptions(undefined, given);
@@ -71,7 +65,7 @@ async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Pro
     if (exitCode === EXIT_CODES.no) isNo = true;
     else failure ||= exitCode;
   }
-  if (count === 0) await clientCommandNamed(undefined);
+  if (count === 0) throw new UsageError("missing command; see drafty help client");
   return failure || (isNo ? EXIT_CODES.no : EXIT_CODES.done);
 }
 
@@ -122,7 +116,7 @@ async function answer(
   } catch (error) {
     if (error instanceof ClosedPipe) throw error;
     const end = endOfError(error);
-    await answerIo.end({ ...end, message: asTypedHere(withoutTokens(end.message)) }, where);
+    await answerIo.end({ ...end, message: stripProgramName(withoutTokens(end.message)) }, where);
     return end.exitCode;
   }
 }
@@ -143,21 +137,6 @@ function wordsIn(line: string): string[] {
 async function helpFor(words: readonly string[], { columns }: CliIo): Promise<string | undefined> {
   const isCommand = words[0]?.toLowerCase() === "help";
   if (!isCommand && !isGiven("--help", words) && !isGiven("-h", words)) return undefined;
-  const [topic] = words.slice(isCommand ? 1 : 0).filter((word) => !word.startsWith("-") && word !== "client");
-  const width = helpColumns(columns);
-  if (topic === undefined) return helpOfPrompt(width);
-  const command = await clientCommandNamed(topic);
-  const { details = "", examples } = command;
-  const here = {
-    ...command,
-    details: asTypedHere(details),
-    // Examples with a pipe need a shell, so they are left out.
-    examples: examples.filter((example) => example.startsWith("drafty ")).map(asTypedHere),
-  };
-  return helpOfRequest(here, width, "");
-}
-
-/** The same text in the form for the prompt. */
-function asTypedHere(text: string): string {
-  return text.replaceAll(CALLED, "");
+  const topic = words.slice(isCommand ? 1 : 0).filter((word) => !word.startsWith("-") && word !== "client");
+  return await formatReplHelp(topic, helpColumns(columns));
 }

@@ -7,7 +7,7 @@
 import type { RpcClient } from "../../client/mod.ts";
 import { textOf } from "../../diagnostics/explain/json.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
-import { commandNamed } from "../command.ts";
+import { findCommand, nextWords } from "../command.ts";
 import type { Completion } from "./line_editor.ts";
 import { isNodeNumber } from "../values.ts";
 import { quoted, wordsOf } from "./tokenizer.ts";
@@ -45,11 +45,12 @@ async function choicesAfter(
 ): Promise<readonly string[]> {
   const words = before.filter((word, at) => at > 0 || !isNodeNumber(word));
   const [name] = words;
-  const names = CLIENT_COMMANDS.map((command) => command.name);
-  if (name === undefined) return [...names, "help", "exit"];
-  if (name.toLowerCase() === "help") return words.length === 1 ? names : [];
-  const command = commandNamed(CLIENT_COMMANDS, name);
-  if (command === undefined) return [];
+  const namesAfter = (parent?: string) => nextWords(CLIENT_COMMANDS, parent).map(({ name }) => name);
+  if (name === undefined) return [...namesAfter(), "help", "exit"];
+  if (name.toLowerCase() === "help") return words.length <= 2 ? namesAfter(words[1]) : [];
+  const found = findCommand(CLIENT_COMMANDS, words);
+  if (found === undefined) return words.length === 1 ? namesAfter(name) : [];
+  const { command, rest } = found;
 
   const options = [...REQUEST_OPTIONS, ...command.options];
   const optionBefore = options.find((option) => `--${option.name}` === words.at(-1));
@@ -59,7 +60,7 @@ async function choicesAfter(
   const valued = new Set(
     options.filter(({ value }) => value !== undefined).map((option) => `--${option.name}`),
   );
-  const given = words.slice(1).filter((word, at) => !word.startsWith("--") && !valued.has(words[at] ?? ""));
+  const given = rest.filter((word, at) => !word.startsWith("--") && !valued.has(rest[at - 1] ?? ""));
   const { parameters } = command;
   const last = parameters.at(-1);
   const parameter = parameters[given.length] ?? (last?.includes("...") === true ? last : undefined);

@@ -76,10 +76,10 @@ export class PromptSession implements Disposable {
     const given = this.#withDefaults(line, request, isElsewhere);
     const isJson = given.flags.has("json");
     const { name, notAtPrompt, notAtJsonPrompt } = request.command;
-    const isEndless = given.flags.has("watch") ? "with --watch it draws until it is ended" : undefined;
+    const isEndless = given.flags.has("watch") ? "--watch takes over the screen" : undefined;
     const obstacle = notAtPrompt ?? isEndless ?? (isJson ? notAtJsonPrompt : undefined);
     if (obstacle !== undefined) {
-      throw new UsageError(`${name} is not for the prompt: ${obstacle}; give it to a shell`);
+      throw new UsageError(`${name} is not available in the REPL: ${obstacle}; run it from a shell`);
     }
     const isOwn = request.node !== undefined || request.command.timeoutMs !== undefined ||
       ASKING_OPTIONS.some((name) => line.values.has(name));
@@ -87,7 +87,7 @@ export class PromptSession implements Disposable {
     const running: Running = { client: asking.client, interruption: Promise.withResolvers<never>() };
     this.#running = running;
     try {
-      const act = await request.command.load();
+      const act = await request.command.loadAction();
       const acting = act({ ...asking, io, isJson, given }, request.words);
       return await Promise.race([acting, running.interruption.promise]);
     } catch (error) {

@@ -1,37 +1,95 @@
 /**
- * Shows the progress of a long command. A quick one shows nothing.
+ * The progress indicator for slow commands. It writes to standard error, and stays hidden if the command is quick.
  *
  * @module
  */
+import { duration } from "../../diagnostics/explain/phrases.ts";
+import type { CliIo } from "./io.ts";
 
-const PAUSE_MS = 2_000;
+const DELAY_MS = 800;
+const FRAME_MS = 120;
+const LOG_INTERVAL_MS = 2_000;
+const FRAMES = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏";
+const BAR_COLUMNS = 20;
 
-export class Progress {
-  readonly #did: string;
-  readonly #tell: (text: string) => void;
-  readonly #now: () => number;
-  #toldMs: number;
-  #count = 0;
-  #expected = 0;
+export type ProgressIo = Pick<CliIo, "isColourful" | "err"> & Partial<Pick<CliIo, "columns">>;
 
-  /** @param did the verb for the pairs, such as "exported" */
-  constructor(did: string, tell: (text: string) => void, now: () => number = () => performance.now()) {
-    this.#did = did;
-    this.#tell = tell;
-    this.#now = now;
-    this.#toldMs = now();
+export interface ProgressOptions {
+  /** The amount of work, if known. */
+  readonly total?: number;
+  readonly quiet?: boolean;
+  /** Print plain lines, even without a terminal, instead of redrawing one line. */
+  readonly log?: boolean;
+  readonly delayMs?: number;
+}
+
+export class Progress implements Disposable {
+  done = 0;
+  /** 0 if unknown. */
+  total: number;
+  readonly #io: ProgressIo;
+  readonly #log: boolean;
+  #dueMs: number;
+  #frame = 0;
+
+  constructor(io: ProgressIo, { total = 0, quiet = false, log = false, delayMs }: ProgressOptions = {}) {
+    this.#io = io;
+    this.#log = log;
+    this.total = total;
+    const visible = !quiet && (log || io.isColourful);
+    this.#dueMs = visible ? performance.now() + (delayMs ?? (log ? LOG_INTERVAL_MS : DELAY_MS)) : Infinity;
   }
 
-  /** Adds to the number of expected pairs. */
-  expect(count: number): void {
-    this.#expected += count;
+  /** Draws synchronously, because some callers block the event loop. Output is rate-limited. */
+  update(done: number, text: string): void {
+    this.done = done;
+    const nowMs = performance.now();
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + (this.#log ? LOG_INTERVAL_MS : FRAME_MS);
+    const count = this.total === 0 ? `${done}` : `${done}/${this.total}`;
+    if (this.#log) return this.#io.err(`${count} ${text}\n`);
+    const gauge = this.total === 0
+      ? FRAMES[this.#frame % FRAMES.length]
+      : `${"█".repeat(BAR_COLUMNS * Math.min(done / this.total, 1)).padEnd(BAR_COLUMNS, "░")} ${count}`;
+    this.#frame++;
+    // A line that wraps cannot be redrawn.
+    this.#io.err(`\r${`${gauge} ${text}`.slice(0, (this.#io.columns ?? 80) - 1)}\x1b[K`);
   }
 
-  did(count: number): void {
-    this.#count += count;
-    if (this.#now() - this.#toldMs < PAUSE_MS) return;
-    this.#toldMs = this.#now();
-    const of = this.#expected === 0 ? "" : ` of ${this.#expected}`;
-    this.#tell(`${this.#did} ${this.#count}${of} pairs\n`);
+  /** Erases the indicator and ignores further updates. */
+  stop(): void {
+    this.#dueMs = Infinity;
+    if (this.#frame > 0) this.#io.err("\r\x1b[K");
+    this.#frame = 0;
   }
+
+  [Symbol.dispose](): void {
+    this.stop();
+  }
+}
+
+/** Shows the elapsed time until the returned `io` is first used. */
+export function showWaiting(io: CliIo, delayMs = DELAY_MS): Disposable & { readonly io: CliIo } {
+  const progress = new Progress(io, { delayMs });
+  const startMs = performance.now();
+  const timer = io.isColourful && io.terminal !== undefined
+    ? setInterval(
+      () => progress.update(0, `waiting for ${duration(performance.now() - startMs)}`),
+      FRAME_MS / 2,
+    )
+    : undefined;
+  const stop = () => {
+    clearInterval(timer);
+    progress.stop();
+  };
+  return {
+    [Symbol.dispose]: stop,
+    io: new Proxy(io, {
+      get(target, name) {
+        if (name !== "isColourful" && name !== "columns") stop();
+        const member = Reflect.get(target, name, target);
+        return typeof member === "function" ? member.bind(target) : member;
+      },
+    }),
+  };
 }

@@ -24,9 +24,7 @@ export function restrictToLoopback(
 function requireLoopback(address: ServerAddress): void {
   if (LOOPBACK.test(address.host)) return;
   throw new RequestError(
-    `refusing to send the token to ${
-      nameOf(address)
-    } without mandatory TLS; configure TLS, or set the "insecure" option if the network is trusted`,
+    `refusing to send the token to ${nameOf(address)} without mandatory TLS or the "insecure" option`,
     "cleartextToken",
   );
 }

@@ -70,8 +70,10 @@ export function inAnotherCluster(
 /** The same, for a node that knows its cluster only by the pin. */
 export function amongOthersThanPinned({ config }: NodeOptions, theirs: Cluster): Error {
   return new IdentityError(
-    `id_pin of ${config.source} is ${config.idPin}, and its nodes belong to ${nameOfCluster(theirs)}; ` +
-      "correct their addresses, or id_pin",
+    `expected_uid of ${config.source} is ${config.idPin}, and its nodes belong to ${
+      nameOfCluster(theirs)
+    }; ` +
+      "correct their addresses, or expected_uid",
     "foreignCluster",
   );
 }
@@ -112,8 +114,10 @@ export function withAnotherMachine(
 /** The error of a node whose configuration asks for another cluster. */
 export function pinnedToAnother({ config, dataDirectory }: NodeOptions, own: Cluster): Error {
   return new IdentityError(
-    `data directory ${dataDirectory} belongs to ${nameOfCluster(own)}, and id_pin of ${config.source} is ` +
-      `${config.idPin}; use that cluster's directory, or correct id_pin`,
+    `data directory ${dataDirectory} belongs to ${
+      nameOfCluster(own)
+    }, and expected_uid of ${config.source} is ` +
+      `${config.idPin}; use that cluster's directory, or correct expected_uid`,
     "foreignCluster",
   );
 }

@@ -14,8 +14,8 @@ export const OTHER_DIGEST =
 
 /** For a directory that belongs to no cluster yet. */
 export function pinSentence({ idPin, source }: ClusterConfig): string {
-  return `belongs to no cluster yet, and serves only the one with uid ${idPin} (id_pin of ${source}); ` +
-    "a new cluster draws another uid, so it can begin only without id_pin";
+  return `belongs to no cluster yet, and serves only the one with uid ${idPin} (expected_uid of ${source}); ` +
+    "a new cluster draws another uid, so it can begin only without expected_uid";
 }
 
 /** Returns the messages to log, by event name. */

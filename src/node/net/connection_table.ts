@@ -141,7 +141,8 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     }
     if (this.#new.size > maxNew) {
       const oldest = this.#new.values().find((other) => !other.isOwedAnAnswer()) ?? connection;
-      const detail = `more than ${maxNew} connections that had sent nothing whole (limits.new_connections)`;
+      const detail =
+        `more than ${maxNew} connections that had sent nothing whole (limits.pending_connections)`;
       return this.#close(oldest, "capacity", detail, reject);
     }
     if (this.#connections.size <= this.#maxConnections) return;

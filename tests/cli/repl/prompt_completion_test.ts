@@ -24,9 +24,11 @@ function known(sent: string[] = [], keys = KEYS): Known {
 /** What is typed, what is replaced of it, and by what. */
 const COMPLETIONS: readonly (readonly [typed: string, replaced: string, choices: string[]])[] = [
   ["pu", "pu", ["put", "putrnd"]],
-  ["dereg", "dereg", ["deregister "]],
+  ["mem", "mem", ["member "]],
+  ["member r", "r", ["remove "]],
+  ["member remove 1", "1", ["1", "12"]],
   ["2 stat", "stat", ["status "]],
-  ["help tra", "tra", ["transfer "]],
+  ["help leader tra", "tra", ["transfer "]],
   ["get co", "co", ["colour", "comet"]],
   ["GET col", "col", ["colour "]],
   ["2 get col", "col", ["colour "]],

@@ -250,7 +250,11 @@ testOnLoopback(
       await fixture.add(`${count}`);
     }
     fixture.table.makeRoom();
-    assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [6, "1 capacity", "64 capacity"]);
+    assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [
+      6,
+      "1 capacity",
+      "64 capacity",
+    ]);
     await fixture.add("next");
     assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 capacity"]);
     fixture.nowMs += 50;

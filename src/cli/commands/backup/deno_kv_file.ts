@@ -1,11 +1,12 @@
 /**
- * Reads the SQLite file of a `Deno.openKv(path)` or of a denokv, for `client import`.
+ * Reads the SQLite file of a `Deno.openKv(path)` or of a denokv, for `drafty import`.
  *
  * @module
  */
 import type { EncodedValue, ExpiryOptions } from "../../../client/mod.ts";
 import { LAST_DATE_MS } from "../../../client/store/entry.ts";
 import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/v8_tags.ts";
+import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 
 const SQLITE_MARK = "SQLite format 3\0";
@@ -69,6 +70,9 @@ export async function* denoKvPairs(path: string): AsyncGenerator<ImportedPair, v
       };
     }
   } catch (error) {
+    if (error instanceof Error && isMalformed(error)) {
+      throw new UsageError(`${path} is not a valid Deno KV file: ${error.message}`);
+    }
     throw new IoError(`cannot read ${path}`, error, "name a file of Deno KV that you may read and write");
   }
 }
@@ -81,4 +85,11 @@ function valueOf(value: Uint8Array, number: number): EncodedValue {
     value[1] = WRITTEN_VERSION;
   }
   return { value, encoding };
+}
+
+/** SQLITE_ERROR (such as a missing table), SQLITE_CORRUPT and SQLITE_NOTADB. */
+const MALFORMED_FILE_CODES = [1, 11, 26];
+
+function isMalformed(error: Error & { errcode?: number }): boolean {
+  return error instanceof TypeError || MALFORMED_FILE_CODES.includes((error.errcode ?? 0) & 0xff);
 }

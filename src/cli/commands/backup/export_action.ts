@@ -1,5 +1,5 @@
 /**
- * `client export` writes all pairs as lines of JSON (`entry_json.ts`). The pairs of each space are those of one moment.
+ * `drafty export` writes all pairs as lines of JSON (`entry_json.ts`). The pairs of each space are those of one moment.
  * A line before them names the version of that moment and the number of pairs, and how many spaces follow, so that
  * `import` can tell whether it has all of them.
  *
@@ -50,7 +50,7 @@ export async function exportPairs(context: ActionContext, [path = "-"]: readonly
   const isChosen = isEverything || given.values.has("db");
   const leftOut = isChosen ? [] : await filledDatabases(context).catch(ignoreForbidden) ?? [];
   await using output = await openOutput(path, io);
-  const progress = new Progress("exported", (text) => io.err(text));
+  const progress = new Progress(io, { log: true });
   const headers: ExportHeader["export"][] = [];
   for (const [at, space] of spaces.entries()) {
     headers.push(await exportSpace(context, space, spaces.length - at - 1, output, progress));
@@ -109,7 +109,7 @@ async function exportSpace(
     if (range === 0) {
       header = { db: space === "" ? null : space, version: versionstampOf(version), pairs: count };
       piece = jsonLine({ export: header, spaces_after: spacesAfter });
-      progress.expect(count);
+      progress.total += count;
       continue;
     }
     for (const pair of pairs) {
@@ -118,7 +118,7 @@ async function exportSpace(
       await output.write(piece);
       piece = "";
     }
-    progress.did(pairs.length);
+    progress.update(progress.done + pairs.length, "keys exported");
   }
   await output.write(piece);
   if (header === undefined) throw new TypeError("a range was not answered");

@@ -1,5 +1,5 @@
 /**
- * `client import` sets the pairs in a file that `export` or another program has written, or in a file of Deno KV.
+ * `drafty import` sets the pairs in a file that `export` or another program has written, or in a file of Deno KV.
  * Other pairs in the store stay.
  *
  * @module
@@ -49,7 +49,7 @@ const SILENCE_MS = 5_000;
 
 export async function importPairs(context: ActionContext, [path = "-"]: readonly string[]): Promise<number> {
   const { io, isJson, given } = context;
-  const progress = new Progress("imported", (text) => io.err(text));
+  const progress = new Progress(io, { log: true });
   const batch = new Batch(context, progress);
   await requireCluster(context);
   const tellUnfinished = () => {
@@ -61,8 +61,9 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     );
   };
   using _onSignals = beforeSignalsEnd(tellUnfinished);
+  const isSqlite = path !== "-" && await isSqliteFile(path);
   try {
-    if (path !== "-" && await isSqliteFile(path)) {
+    if (isSqlite) {
       const database = checkedDatabase(given.values.get("db") ?? DEFAULT_DATABASE);
       await batch.advanceVersion(await readDenoKvVersion(path));
       for await (const pair of denoKvPairs(path)) await batch.add(database, pair, path);
@@ -71,7 +72,7 @@ export async function importPairs(context: ActionContext, [path = "-"]: readonly
     }
     return await importLines(context, path, batch, progress);
   } catch (error) {
-    if (error instanceof ClientError || error instanceof IoError) tellUnfinished();
+    if (isSqlite || error instanceof ClientError || error instanceof IoError) tellUnfinished();
     throw error;
   } finally {
     // Also after a failure: the keys that were imported stay.
@@ -101,7 +102,7 @@ async function importLines(
         spacesAfter = header.spacesAfter;
         if (database !== undefined) refuseMerging(database, pair.export as JsonObject, spacesAfter, source);
         await batch.advanceVersion(header.version);
-        progress.expect(pairs);
+        progress.total += pairs;
         continue;
       }
       const db = pair.db ?? DEFAULT_DATABASE;
@@ -294,7 +295,7 @@ class Batch {
       return await this.flush();
     }
     this.count += pairs.length;
-    this.#progress.did(pairs.length);
+    this.#progress.update(this.#progress.done + pairs.length, "keys imported");
   }
 
   async #reportIfSlow<Result>(write: Promise<Result>): Promise<Result> {

@@ -23,7 +23,7 @@ import { CommandError, EXIT_CODES } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { JsonArray } from "../../formats/json.ts";
 import { inLocalCluster } from "../demo/local_cluster.ts";
-import { type Progress, progressOn } from "../sim/sim_progress.ts";
+import { Progress } from "../../terminal/progress.ts";
 
 const NODE_COUNT = 3;
 /**
@@ -98,7 +98,7 @@ class Bench {
     const rows: { figures: LoadFigures; workload: Workload }[] = [];
     let isPreloaded = false;
     for (const [done, workload] of workloads.entries()) {
-      this.#progress = await progressOn(this.#io, this.#totalSeconds(), isJson);
+      this.#progress = new Progress(this.#io, { total: this.#totalSeconds(), quiet: isJson });
       if (workload.work !== "put" && !isPreloaded) {
         await this.#preload(done);
         isPreloaded = true;

@@ -1,5 +1,5 @@
 /**
- * `client atomic` does the checks and writes in a file: all of them, or none.
+ * `drafty atomic` does the checks and writes in a file: all of them, or none.
  *
  * @module
  */

@@ -11,7 +11,7 @@ import { type Asking, askingOf, MEMBERS_LIMIT_MS } from "./client_targets.ts";
 import { requestOf } from "./client_request.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { QueuedErrors } from "../lock/buffered_stderr.ts";
-import { Spinner } from "../../terminal/spinner.ts";
+import { showWaiting } from "../../terminal/progress.ts";
 import { isNodeNumber } from "../../values.ts";
 
 export async function runClient(given: Arguments, io: CliIo): Promise<number> {
@@ -24,7 +24,7 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
   const isJson = given.flags.has("json");
   const nodeAddress = node === undefined ? undefined : await addressOfNewcomer(given, node);
   // Long commands show their own progress, or give the terminal to another program.
-  using spinner = command.isLong === true ? undefined : new Spinner(io);
+  using spinner = command.isLong === true ? undefined : showWaiting(io);
   // A command that hears signals holds a lock for a program.
   await using errors = command.hearsSignals === true ? new QueuedErrors(io) : undefined;
   const watchedIo = spinner?.io ?? errors?.io ?? io;
@@ -44,7 +44,7 @@ export async function runClient(given: Arguments, io: CliIo): Promise<number> {
     }),
   });
   using _client = asking.client;
-  const run = await command.load();
+  const run = await command.loadAction();
   return await run({ ...asking, io: watchedIo, isJson, given }, words);
 }
 

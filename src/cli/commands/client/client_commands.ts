@@ -1,32 +1,38 @@
 /**
- * The table of the requests to a cluster: `drafty client COMMAND`.
+ * The part of the command table that also runs as `drafty client COMMAND` and in the REPL.
  *
  * @module
  */
 import type { Option } from "../../arguments.ts";
+import { type CommandText, CONFIG_OPTION } from "../../command.ts";
 import type { ClientCommand } from "./client_context.ts";
 import { INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { GUID, LONG_TIMEOUT_MS, STALE, STORE_COMMANDS } from "./store_commands.ts";
 
 /** The options of every request. */
 export const REQUEST_OPTIONS: readonly Option[] = [
+  CONFIG_OPTION,
+  { name: "node", value: "N", summary: "contact this node first (default: any reachable node)" },
   {
-    name: "config",
-    value: "FILE",
-    summary: "the cluster; by default ./cluster.toml, else three nodes on 127.0.0.1",
+    name: "server",
+    value: "HOST:PORT",
+    summary: "connect to this address instead of reading a configuration",
   },
-  { name: "node", value: "N", summary: "ask this node first; by default any that can be reached" },
-  { name: "server", value: "HOST:PORT", summary: "ask this address first, without a configuration" },
   TOKEN_FILE_OPTION,
   INSECURE_OPTION,
-  { name: "timeout", value: "TIME", summary: "how long to try, such as 500ms, 5s (the default) or 1m" },
-  { name: "polite", summary: "answer with courtesy; so does a cluster whose configuration asks for it" },
-  { name: "json", summary: "print one JSON value, errors too" },
+  { name: "timeout", value: "TIME", summary: "how long to keep retrying, such as 500ms or 1m (default: 5s)" },
+  { name: "polite", summary: "use the courteous classroom wording" },
+  { name: "json", summary: "print results and errors as JSON" },
 ];
+
+/** A command's own options, plus the shared ones if it is a client command. */
+export function acceptedOptions(command: CommandText): readonly Option[] {
+  return "loadAction" in command ? [...command.options, ...REQUEST_OPTIONS] : command.options;
+}
 
 const ESCAPED_BYTES: Option = {
   name: "escaped",
-  summary: "\\xNN stands for a byte that is no text, \\\\ for a backslash",
+  summary: "interpret \\xNN as a byte and \\\\ as a backslash",
 };
 
 const machine = () => import("./machine_actions.ts");
@@ -36,130 +42,153 @@ export const CLIENT_COMMANDS: readonly ClientCommand[] = [
   ...STORE_COMMANDS,
   {
     name: "submit",
-    summary: "give a command to the state machine that the cluster runs, and print its result",
+    group: "custom",
+    summary: "submit a command to a custom state machine",
     parameters: ["COMMAND"],
     options: [ESCAPED_BYTES, GUID],
     details:
-      `For clusters that run another state machine than the key-value store. It is done once, however often it had to be
-sent. What is no printable text is shown as \\xNN; OK stands for a result of no bytes.`,
-    examples: ["drafty client submit 5", "drafty client submit --escaped '\\x00\\x01'"],
-    load: async () => (await machine()).submit,
+      `The command is applied at most once, even if it is retried. Unprintable bytes in the result are shown as
+\\xNN, and an empty result as OK.`,
+    examples: ["drafty submit 5", "drafty submit --escaped '\\x00\\x01'"],
+    loadAction: async () => (await machine()).submit,
   },
   {
     name: "query",
-    summary: "ask that state machine, and print its answers",
-    parameters: ["QUESTION"],
+    group: "custom",
+    summary: "query a custom state machine",
+    parameters: ["QUERY"],
     options: [ESCAPED_BYTES, STALE],
-    details: "Each answer is a line; in JSON it is one array.",
-    examples: ["drafty client query ''", "drafty client query sum --stale"],
-    load: async () => (await machine()).query,
+    details: `Prints one result per line, or one array with --json.`,
+    examples: ["drafty query ''", "drafty query sum --stale"],
+    loadAction: async () => (await machine()).query,
   },
   {
     name: "putrnd",
+    group: "keys",
     summary: "put a random three-letter key with a value from 0 to 999",
     parameters: ["[N]"],
     options: [],
-    examples: ["drafty client putrnd", "drafty client putrnd 2"],
-    load: async () => (await import("./key_actions.ts")).putRandom,
+    examples: ["drafty putrnd", "drafty putrnd 2"],
+    loadAction: async () => (await import("./key_actions.ts")).putRandom,
   },
   {
     name: "ping",
-    summary: "ask a node who it is and who leads",
+    group: "cluster",
+    summary: "print a node's ID, its role and the current leader",
     parameters: ["[N]"],
     options: [],
-    examples: ["drafty client ping 2", "drafty client --server 127.0.0.1:9001 --timeout 500ms ping"],
-    load: async () => (await members()).ping,
+    examples: ["drafty ping 2", "drafty ping --server 127.0.0.1:9001 --timeout 500ms"],
+    loadAction: async () => (await members()).ping,
   },
   {
     name: "status",
-    summary: "show how all nodes are",
+    group: "cluster",
+    summary: "show the status of every node",
     parameters: [],
     options: [{
       name: "watch",
-      summary: "draw the cluster again every second, until q or Ctrl-C",
+      summary: "refresh every second until q or Ctrl-C",
     }, {
       name: "wait",
-      value: "WHAT",
-      summary:
-        "wait until all is well (healthy), or until somebody leads (leader), for as long as --timeout says",
+      value: "CONDITION",
+      summary: "wait up to --timeout for a condition: healthy or leader",
     }],
-    details:
-      `All is well when one node leads, all others follow, and each has what was committed a moment ago. The exit
-code is 8 if nobody leads, or if what is waited for has not come. It is 7 if only nodes of another cluster answer.`,
+    details: `A cluster is healthy when it has a leader and all other nodes are up-to-date followers.
+
+Exit codes: 0 success, 7 token rejected or wrong cluster, 8 no leader or --wait timed out.`,
     examples: [
-      "drafty client status",
-      "drafty client status --watch",
-      "drafty client status --wait healthy --timeout 1m",
-      "drafty client --json status",
+      "drafty status",
+      "drafty status --watch",
+      "drafty status --wait healthy --timeout 1m",
+      "drafty status --json",
     ],
-    load: async () => (await import("../cluster/status_command.ts")).status,
+    loadAction: async () => (await import("../cluster/status_command.ts")).status,
   },
   {
     name: "explain",
-    summary: "say who leads and why, or why nobody does, and what waits for what",
+    group: "cluster",
+    summary: "diagnose the cluster's state in plain English",
     parameters: ["[ID]"],
     options: [],
-    details: "The same as drafty explain; with a number, what this node does.",
-    examples: ["drafty client explain", "drafty client explain 3"],
-    load: async () => (await import("../cluster/explain_command.ts")).explain,
+    details:
+      `Queries every node and explains which one is the leader, or why there is none, and what is blocking
+progress. With ID or --node, explains that node. --timeout applies to each node and defaults to 1s.
+
+Exit codes: 0 success, 2 usage error, 3 configuration error, 7 token rejected or wrong cluster, 8 no node
+reachable.`,
+    examples: ["drafty explain", "drafty explain 3"],
+    loadAction: async () => (await import("../cluster/explain_command.ts")).explain,
+    // Needs no shared client, so --node may name any member, even with --server.
+    load: async () => (await import("../cluster/explain_command.ts")).runExplain,
   },
   {
-    name: "members",
-    summary: "show who the members of the cluster are, and where they are found",
+    name: "member list",
+    aliases: ["members"],
+    group: "members",
+    summary: "list the members with their addresses and roles",
     parameters: [],
     options: [],
-    examples: ["drafty client members"],
-    load: async () => (await members()).members,
+    examples: ["drafty member list"],
+    loadAction: async () => (await members()).members,
   },
   {
-    name: "register",
-    summary: "add a node",
+    name: "member add",
+    aliases: ["register"],
+    group: "members",
+    summary: "add a member",
     parameters: ["ID", "HOST:PEER:CLIENT"],
     options: [],
     details:
-      `HOST is where the others find it, PEER its port for nodes and CLIENT its port for clients; :HTTP behind them is the
-one for clients of Deno KV, if it has such. It is a learner first, and becomes a voter by itself when it has caught up.
-Start it with --join.`,
-    examples: ["drafty client register 4 127.0.0.1:8004:9004"],
-    load: async () => (await members()).register,
+      `HOST is the node's advertised address; PEER and CLIENT are its ports. Append :HTTP if it has an HTTP port.
+Start the node with drafty serve --join. It joins as a learner and is promoted to voter once it has caught
+up.`,
+    examples: ["drafty member add 4 127.0.0.1:8004:9004"],
+    loadAction: async () => (await members()).register,
   },
   {
-    name: "deregister",
+    name: "member remove",
+    aliases: ["deregister"],
+    group: "members",
     destructive: true,
     summary: "remove a member",
     parameters: ["ID"],
     options: [],
-    details: "A node that runs is told so, and ends.",
-    examples: ["drafty client deregister 4"],
-    load: async () => (await members()).deregister,
+    details: `If the removed node is running, it shuts down.`,
+    examples: ["drafty member remove 4"],
+    loadAction: async () => (await members()).deregister,
   },
   {
-    name: "move",
+    name: "member update",
+    aliases: ["move"],
+    group: "members",
     destructive: true,
-    summary: "tell the others that a member is found elsewhere now",
+    summary: "change a member's advertised address",
     parameters: ["ID", "HOST:PEER:CLIENT"],
     options: [],
-    examples: ["drafty client move 4 10.0.1.4:8004:9004"],
-    load: async () => (await members()).move,
+    examples: ["drafty member update 4 10.0.1.4:8004:9004"],
+    loadAction: async () => (await members()).move,
   },
   {
-    name: "transfer",
-    summary: "let another node lead",
+    name: "leader transfer",
+    aliases: ["transfer"],
+    group: "members",
+    summary: "transfer leadership to another node",
     parameters: ["[ID]"],
     options: [],
     details:
-      `Without an id, the voter that is furthest ahead. The exit code is 1 if it does not come to lead; then the old
-leader goes on.`,
-    examples: ["drafty client transfer 2"],
-    load: async () => (await members()).transfer,
+      `ID defaults to the most up-to-date voter. If the transfer fails, the current leader stays and the exit
+code is 1.`,
+    examples: ["drafty leader transfer 2"],
+    loadAction: async () => (await members()).transfer,
   },
   {
     name: "snapshot",
-    summary: "let a node take a snapshot now, and remove the log before it",
+    group: "cluster",
+    summary: "take a Raft snapshot on a node and compact its log",
     parameters: [],
     options: [],
     timeoutMs: LONG_TIMEOUT_MS,
-    examples: ["drafty client snapshot --node 2"],
-    load: async () => (await members()).snapshot,
+    examples: ["drafty snapshot --node 2"],
+    loadAction: async () => (await members()).snapshot,
   },
 ];

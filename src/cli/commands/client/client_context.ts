@@ -5,7 +5,7 @@
  */
 import type { ClientOptions, RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
-import type { CommandText } from "../../command.ts";
+import type { Command, CommandText } from "../../command.ts";
 import type { Credentials } from "./credentials.ts";
 import type { Target } from "../../../diagnostics/explain/cluster_reports.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -44,5 +44,7 @@ export interface ClientCommand extends CommandText {
   /** Why the command does not work at a prompt: at any, or only with `--json`. */
   readonly notAtPrompt?: string;
   readonly notAtJsonPrompt?: string;
-  readonly load: () => Promise<Action>;
+  readonly loadAction: () => Promise<Action>;
+  /** Replaces the action when the command is run as `drafty COMMAND`. */
+  readonly load?: Command["load"];
 }

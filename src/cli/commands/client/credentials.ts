@@ -14,8 +14,7 @@ import { IoError } from "../../terminal/io.ts";
 export const TOKEN_FILE_OPTION: Option = {
   name: "token-file",
   value: "FILE",
-  summary:
-    "the token, for a cluster that wants one; by default in DRAFTY_TOKEN, or in the file DRAFTY_TOKEN_FILE",
+  summary: "read the access token from a file (default: DRAFTY_TOKEN or DRAFTY_TOKEN_FILE)",
 };
 
 export const INSECURE_OPTION: Option = {

@@ -28,7 +28,7 @@ export async function put(context: ActionContext, words: readonly string[]): Pro
   const [key = "", word] = words;
   const path = context.given.values.get("from");
   if (word === undefined && path === undefined) {
-    throw new UsageError(`client put ${key} has no value; give one, or - for standard input, or --from FILE`);
+    throw new UsageError(`put ${key} has no value; give one, or - for standard input, or --from FILE`);
   }
   if (word !== undefined && path !== undefined) {
     throw new UsageError(`a value and --from exclude each other; give one of them`);
@@ -124,7 +124,7 @@ export async function remove(context: ActionContext, words: readonly string[]): 
   const prefix = given.values.get("prefix");
   if ((word === undefined) === (prefix === undefined)) {
     throw new UsageError(
-      "client delete takes a key, or --prefix with what the keys begin with; give one of them",
+      "delete takes a key, or --prefix with what the keys begin with; give one of them",
     );
   }
   if (word === undefined) {

@@ -1,5 +1,5 @@
 /**
- * `client list` prints keys and their values in order, or their number.
+ * `drafty list` prints keys and their values in order, or their number.
  *
  * @module
  */
@@ -85,7 +85,7 @@ export async function tellOtherKeys(context: ActionContext): Promise<void> {
   );
   if (filled.length === 0) return;
   const names = filled.map(({ name, keyCount }) => `${name} has ${keyCount}`).join(", ");
-  const advice = `drafty client list --db ${shellWord(filled[0]?.name ?? "")}`;
+  const advice = `drafty list --db ${shellWord(filled[0]?.name ?? "")}`;
   context.io.err(`${printable(`there are no plain keys; of the databases ${names}: ${advice}`)}\n`);
 }
 

@@ -9,61 +9,62 @@ import type { ClientCommand } from "./client_context.ts";
 export const GUID: Option = {
   name: "guid",
   value: "HEX",
-  summary: "the id of the write, 32 hex digits: the same write given again with it is not done again",
+  summary: "idempotency key (32 hex digits): a retry with the same one is not applied again",
 };
 const ESCAPED: Option = {
   name: "escaped",
-  summary: "the key is written as data shows it: \\xNN for a byte that is no text, \\\\ for a backslash",
+  summary: "in keys, interpret \\xNN as a byte and \\\\ as a backslash",
 };
 export const STALE: Option = {
   name: "stale",
-  summary: "read what the node has, without asking the others, and say how old that may be",
+  summary: "read the node's local state without a quorum check, and report how stale it may be",
 };
 
 const DB: Option = {
   name: "db",
   value: "NAME",
-  summary: "the database that tuples are in, by default the one named default",
+  summary: 'database for tuple keys (default: "default")',
 };
-const NATIVE: Option = { name: "native", summary: "the key is its bytes, also if it begins with [" };
+const NATIVE: Option = { name: "native", summary: "treat the key as a plain key even if it starts with [" };
 const AS: Option = {
   name: "as",
   value: "KIND",
-  summary: "store the value as text, json, bytes or u64; by default bytes, and under a tuple text",
+  summary: "value encoding: text, json, bytes or u64 (default: bytes, or text for tuple keys)",
 };
 const TTL: Option = {
   name: "ttl",
   value: "TIME",
-  summary: "the key goes after so much time in which the cluster had a leader",
+  summary: "expire the key after this long, not counting time without a leader",
 };
 const IF_VERSION: Option = {
   name: "if-version",
-  value: "X",
-  summary: "only if the key has this version, as get --print-version prints it; else the exit code is 1",
+  value: "VERSION",
+  summary: "compare-and-swap: exit with code 1 unless the key has this version (see get --print-version)",
 };
 /** Explains the forms of a key argument. */
 const TUPLES =
-  `A key that begins with [ is a tuple, written as JSON, in a database: '["users",1]', with {"bigint":"7"} and
-{"hex":"00ff"} for what JSON lacks. Deno's KV clients see the same. --native takes it for a plain key.`;
+  `A key that starts with [ is a Deno KV tuple key, written as JSON: '["users",1]'. Use {"bigint":"7"} and
+{"hex":"00ff"} for bigint and binary parts.`;
 
 const LOCK_OPTIONS: readonly Option[] = [
   {
     name: "wait",
     value: "TIME",
-    summary: "give up after so long, with exit code 8; by default as --timeout says, or never",
+    summary: "exit with code 8 if not acquired in time (default: --timeout if set, otherwise no limit)",
   },
   {
     name: "ttl",
     value: "TIME",
-    summary: "so long others wait if this machine falls silent, by default 10s",
+    summary: "lease TTL: how long others wait if this host fails (default: 10s)",
   },
 ];
 const LOCKS =
-  `The exit code is that of the program; 8 if the wait was in vain, and 9 if the lock was lost, for which the
-program is ended with all that it has started: with SIGTERM, and a moment later for good. If drafty
-dies, even by SIGKILL, a guard process kills the program and its descendants. Other signals are forwarded, and
-the lock is held until the program exits. The program can outlive the lock if drafty is stopped (SIGSTOP), if
-the guard is killed too, or if it daemonizes. To outlive a terminal, use setsid and not nohup.`;
+  `Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
+lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
+guard process kills them. Other signals are forwarded, and the lock is held until the program exits.
+
+The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
+daemonizes. To detach from a terminal, use setsid rather than nohup.`;
 
 /** The timeout for commands that write or read a large state. */
 export const LONG_TIMEOUT_MS = 10 * 60_000;
@@ -73,11 +74,12 @@ const keys = () => import("./key_actions.ts");
 export const STORE_COMMANDS: readonly ClientCommand[] = [
   {
     name: "put",
-    summary: "set a key",
+    group: "keys",
+    summary: "set the value of a key",
     parameters: ["K", "[V]"],
     options: [
-      { name: "from", value: "FILE", summary: "the value is what this file holds" },
-      { name: "if-absent", summary: "only if there is no such key yet; else the exit code is 1" },
+      { name: "from", value: "FILE", summary: "read the value from a file" },
+      { name: "if-absent", summary: "exit with code 1 if the key already exists" },
       IF_VERSION,
       TTL,
       AS,
@@ -87,39 +89,41 @@ export const STORE_COMMANDS: readonly ClientCommand[] = [
       GUID,
     ],
     details:
-      `Quote a value with spaces, or use set. A value "-" is read from standard input, byte by byte as it comes: so
-is everything that is no text. A key or a value that begins with two dashes comes after --.
+      `Quote a value that contains spaces, or use set. If V is "-", the value is read from standard input and may
+be binary. Put -- before a key or value that starts with a dash.
 
 ${TUPLES}`,
     examples: [
-      "drafty client put colour green",
-      "drafty client put photo --from photo.jpg",
-      "date | drafty client put now -",
-      "drafty client put -- --flag value",
-      "drafty client put leader me --if-absent --ttl 10s",
-      'drafty client put \'["users",1]\' \'{"name":"ada"}\' --as json',
+      "drafty put colour green",
+      "drafty put photo --from photo.jpg",
+      "date | drafty put now -",
+      "drafty put -- --flag value",
+      "drafty put leader me --if-absent --ttl 10s",
+      'drafty put \'["users",1]\' \'{"name":"ada"}\' --as json',
     ],
-    load: async () => (await keys()).put,
+    loadAction: async () => (await keys()).put,
   },
   {
     name: "set",
-    summary: "set a key to all words that follow",
+    group: "keys",
+    summary: "like put, but join the remaining arguments into the value",
     parameters: ["K", "V..."],
     options: [ESCAPED, GUID],
-    details: "The words become one value, with single spaces between them.",
-    examples: ["drafty client set motto slow is smooth"],
-    load: async () => (await keys()).set,
+    details: `The arguments are joined with single spaces.`,
+    examples: ["drafty set motto slow is smooth"],
+    loadAction: async () => (await keys()).set,
   },
   {
     name: "get",
+    group: "keys",
     summary: "print the value of a key",
     parameters: ["K"],
     options: [
-      { name: "raw", summary: "print the bytes of the value and nothing else, no line break after them" },
-      { name: "out", value: "FILE", summary: "write the bytes of the value into this file" },
+      { name: "raw", summary: "print the exact bytes, without a trailing newline" },
+      { name: "out", value: "FILE", summary: "write the value to a file" },
       {
         name: "print-version",
-        summary: "print the version of the key instead of the value: 20 hex digits; in JSON both",
+        summary: "print the key's version (20 hex digits) instead of its value; with --json, print both",
       },
       DB,
       NATIVE,
@@ -127,89 +131,98 @@ ${TUPLES}`,
       STALE,
     ],
     details:
-      `The value is printed as it is, with a line break after it. In JSON a key or a value that is no UTF-8 text is
-{"hex":"ff00"}. The exit code is 1 if there is no such key.
+      `Exits with code 1 if the key does not exist. With --json, a key or value that is not valid UTF-8 is
+printed as {"hex":"ff00"}.
 
 ${TUPLES}`,
     examples: [
-      "drafty client get colour",
-      "drafty client get photo --out photo.jpg",
-      "drafty client get colour --stale",
-      "drafty client get colour --print-version",
-      "drafty client get '[\"users\",1]'",
+      "drafty get colour",
+      "drafty get photo --out photo.jpg",
+      "drafty get colour --stale",
+      "drafty get colour --print-version",
+      "drafty get '[\"users\",1]'",
     ],
-    load: async () => (await keys()).get,
+    loadAction: async () => (await keys()).get,
   },
   {
     name: "delete",
+    group: "keys",
     destructive: true,
     aliases: ["del"],
-    summary: "remove a key",
+    summary: "delete a key, or all keys with a prefix",
     parameters: ["[K]"],
     options: [
       IF_VERSION,
-      { name: "prefix", value: "P", summary: "remove all keys that begin so, some thousand at a time" },
+      {
+        name: "prefix",
+        value: "P",
+        summary: "delete all keys with this prefix, in batches (not atomically)",
+      },
       DB,
       NATIVE,
       ESCAPED,
       GUID,
     ],
-    details: `The exit code is 1 if there was no such key.
+    details: `Exits with code 1 if the key does not exist.
 
 ${TUPLES}`,
     examples: [
-      "drafty client delete colour",
-      "drafty client delete --escaped '\\xff'",
-      "drafty client delete --prefix sessions/",
+      "drafty delete colour",
+      "drafty delete --escaped '\\xff'",
+      "drafty delete --prefix sessions/",
     ],
-    load: async () => (await keys()).remove,
+    loadAction: async () => (await keys()).remove,
   },
   {
     name: "data",
+    group: "keys",
     aliases: ["show", "ls"],
-    summary: "print all pairs in the order of their keys, as they are at one moment",
+    summary: "print all keys and values as of one point in time",
     parameters: [],
     options: [DB, STALE],
     details:
-      `Each pair is a line: key = value. What is no printable text is shown as \\xNN, a line break as \\n and a backslash
-as \\\\. In JSON it is one array of {"key":...,"value":...}. Numbers of 64 bits are bytes here; list shows them.`,
-    examples: ["drafty client data", "drafty client data --json"],
-    load: async () => (await keys()).data,
+      `Prints one "key = value" line per key, in key order. Unprintable bytes are shown as \\xNN, a newline as
+\\n and a backslash as \\\\. With --json, prints an array of {"key":...,"value":...}. u64 values appear as
+bytes; list decodes them.`,
+    examples: ["drafty data", "drafty data --json"],
+    loadAction: async () => (await keys()).data,
   },
   {
     name: "list",
-    summary: "print pairs or keys in order: all, or those that begin with something",
+    group: "keys",
+    summary: "list keys and values by prefix or range",
     parameters: ["[PREFIX]"],
     isLong: true,
     options: [
-      { name: "from", value: "K", summary: "begin with this key" },
-      { name: "before", value: "K", summary: "end before this one" },
-      { name: "limit", value: "N", summary: "at most so many" },
-      { name: "reverse", summary: "the last first" },
-      { name: "keys", summary: "without the values" },
-      { name: "count", summary: "print only how many there are" },
+      { name: "from", value: "K", summary: "start of the range (inclusive)" },
+      { name: "before", value: "K", summary: "end of the range (exclusive)" },
+      { name: "limit", value: "N", summary: "maximum number of keys" },
+      { name: "reverse", summary: "list in descending order" },
+      { name: "keys", summary: "print keys only" },
+      { name: "count", summary: "print only the number of keys" },
       DB,
       NATIVE,
       ESCAPED,
     ],
     details:
-      `They come in pages, each of a moment of its own: a long list disturbs nobody. data is of one moment.
+      `Results are paginated, and each page is a separate read. Use data for a consistent view of all keys.
 
-${TUPLES} A tuple stands for those that go on after it; '[]' for all.`,
+${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matches all.`,
     examples: [
-      "drafty client list users/",
-      "drafty client list --from a --before b --keys",
-      "drafty client list orders/ --reverse --limit 10",
-      "drafty client list '[\"users\"]' --count",
+      "drafty list users/",
+      "drafty list --from a --before b --keys",
+      "drafty list orders/ --reverse --limit 10",
+      "drafty list '[\"users\"]' --count",
     ],
-    load: async () => (await import("./list_action.ts")).list,
+    loadAction: async () => (await import("./list_action.ts")).list,
   },
   {
     name: "atomic",
-    summary: "do several writes together, or none if one of the checks does not hold",
+    group: "keys",
+    summary: "run a transaction: apply all writes if every check passes",
     parameters: ["[FILE]"],
     options: [DB, NATIVE, ESCAPED, GUID],
-    details: `FILE, or standard input, has a line for each check and each write:
+    details: `Reads one check or write per line from FILE or standard input:
 
   check stock 00000000000000070000
   check orders/7 absent
@@ -219,117 +232,129 @@ ${TUPLES} A tuple stands for those that go on after it; '[]' for all.`,
   delete --prefix drafts/
   sum sold 1
 
-The version is printed that all of it has. If a check does not hold the exit code is 1, with the version that is there.
-sum, min and max are for numbers of 64 bits (put --as u64). JSON is understood too:
+Prints the commit version. If a check fails, prints the key's current version and exits with code 1. sum,
+min and max operate on u64 values (put --as u64). The input may also be JSON:
 {"checks":[{"key":"stock","version":null}],"writes":[{"set":"stock","value":"41"}]}
 
 ${TUPLES}`,
-    examples: ["drafty client atomic order.txt", "echo 'sum hits 1' | drafty client atomic -"],
-    load: async () => (await import("./atomic_action.ts")).atomic,
+    examples: ["drafty atomic order.txt", "echo 'sum hits 1' | drafty atomic -"],
+    loadAction: async () => (await import("./atomic_action.ts")).atomic,
   },
   {
     name: "watch",
-    summary: "print what happens to keys, as it happens",
+    group: "keys",
+    summary: "stream changes to keys",
     parameters: ["[K...]"],
-    notAtJsonPrompt: "it has many lines to say, and an answer is one here",
+    notAtJsonPrompt: "it streams events, but --json allows one line per command",
     isLong: true,
     options: [
-      { name: "prefix", value: "P", summary: "whatever begins so" },
-      { name: "all", summary: "every key" },
+      { name: "prefix", value: "P", summary: "watch all keys with this prefix" },
+      { name: "all", summary: "watch all keys" },
       {
         name: "after",
-        value: "X",
-        summary: "begin with what happened after this version, as far as the nodes remember; by default now",
+        value: "VERSION",
+        summary: "resume after this version (default: the current version)",
       },
-      { name: "limit", value: "N", summary: "end after so many changes; by default with Ctrl-C" },
+      { name: "limit", value: "N", summary: "exit after this many events" },
       DB,
       NATIVE,
       ESCAPED,
     ],
     details:
-      `Each change is a line with its version, in order and once, also when nodes come and go: "set", "deleted", or
-"expired". What all keys had before is not told: see list. To go on later, give a version that was printed to --after.
-The lines of one write have the same version, and --limit or Ctrl-C can end between them: to miss nothing, give the
-version before the last one. The exit code is 1 if the nodes do not remember so much any more.
+      `Prints one line per event (set, deleted or expired) with its version. Events arrive in order and exactly
+once, even across failovers. Existing values are not printed; use list for those.
+
+To resume, pass a printed version to --after. Events of one transaction share a version, and --limit or
+Ctrl-C can stop between them, so pass the second-to-last version to be sure of missing nothing. Exits with
+code 1 if that history has been compacted.
 
 ${TUPLES}`,
     examples: [
-      "drafty client watch colour",
-      "drafty client watch --prefix config/ --json",
-      "drafty client watch --all --after 00000000000000070000",
+      "drafty watch colour",
+      "drafty watch --prefix config/ --json",
+      "drafty watch --all --after 00000000000000070000",
     ],
-    load: async () => (await import("./watch_action.ts")).watch,
+    loadAction: async () => (await import("./watch_action.ts")).watch,
   },
   {
     name: "lock",
-    summary: "run a program while a lock is held that only one can have",
+    group: "locks",
+    summary: "run a program while holding a distributed lock",
     parameters: ["NAME", "COMMAND..."],
-    usage: ["client lock NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
+    usage: ["lock NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
     isLong: true,
     options: LOCK_OPTIONS,
     hearsSignals: true,
-    notAtPrompt: "it runs a program, which needs the terminal for itself",
+    notAtPrompt: "the program it runs needs the terminal",
     details: `${LOCKS}
 
-A program that stands still does not hear that it has lost the lock. So the program finds a number in DRAFTY_LOCK_TOKEN
-that is greater for each new holder of the lock: what it writes to can refuse a smaller one than it has seen.`,
+A paused program cannot notice that it has lost the lock. DRAFTY_LOCK_TOKEN therefore holds a fencing
+token, which increases with each holder. The protected resource should reject a token lower than one it
+has seen.`,
     examples: [
-      "drafty client lock deploy -- ./deploy.sh",
-      "drafty client lock nightly --wait 1s -- make backup",
+      "drafty lock deploy -- ./deploy.sh",
+      "drafty lock nightly --wait 1s -- make backup",
     ],
-    load: async () => (await import("../lock/lock_action.ts")).lock,
+    loadAction: async () => (await import("../lock/lock_action.ts")).lock,
   },
   {
     name: "elect",
-    summary: "wait to lead, and run a program for as long as that lasts",
+    group: "locks",
+    summary: "campaign in an election and run a program while leader",
     parameters: ["NAME", "COMMAND..."],
-    usage: ["client elect NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
+    usage: ["elect NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
     isLong: true,
     options: LOCK_OPTIONS,
     hearsSignals: true,
-    notAtPrompt: "it runs a program, which needs the terminal for itself",
+    notAtPrompt: "the program it runs needs the terminal",
     details:
-      `Start it on several machines: one leads, and when it ends or falls silent the next one does. ${LOCKS}
-Let whatever starts services start it again.`,
-    examples: ["drafty client elect scheduler -- ./scheduler"],
-    load: async () => (await import("../lock/lock_action.ts")).lock,
+      `Run it on several hosts: one is elected, and the next takes over when it exits or fails. Use a service
+manager to restart it.
+
+${LOCKS}`,
+    examples: ["drafty elect scheduler -- ./scheduler"],
+    loadAction: async () => (await import("../lock/lock_action.ts")).lock,
   },
   {
     name: "export",
-    summary: "write the plain keys, a database or everything into a file",
+    group: "backup",
+    summary: "back up keys to a JSON Lines file",
     parameters: ["[FILE]"],
     isLong: true,
-    options: [{ name: "db", value: "NAME", summary: "the pairs of this database" }, {
+    options: [{ name: "db", value: "NAME", summary: "export this database instead of the plain keys" }, {
       name: "everything",
-      summary: "the plain keys and all databases: a backup",
+      summary: "full backup: export the plain keys and all databases",
     }],
     timeoutMs: LONG_TIMEOUT_MS,
-    details:
-      `Each line is a JSON object, with the time at which the pair goes, if it does. The plain keys are as they are at one
-moment, and so is each database. The file has its name only when it is whole.`,
-    examples: ["drafty client export --everything backup.jsonl", "drafty client export - | gzip > all.gz"],
-    load: async () => (await import("../backup/export_action.ts")).exportPairs,
+    details: `Writes one JSON object per key, including its expiry time. The plain keys and each database are
+individually consistent, but are read at different times. FILE appears only once the export is complete.`,
+    examples: ["drafty export --everything backup.jsonl", "drafty export - | gzip > all.gz"],
+    loadAction: async () => (await import("../backup/export_action.ts")).exportPairs,
   },
   {
     name: "import",
+    group: "backup",
     destructive: true,
-    summary: "set all pairs that such a file has",
+    summary: "restore keys from an export or a Deno KV file",
     parameters: ["[FILE]"],
     isLong: true,
     options: [{
       name: "db",
       value: "NAME",
-      summary: "put tuples into this database; the file may have only one",
+      summary: "import tuple keys into this database; the file must not contain several databases",
     }],
     timeoutMs: LONG_TIMEOUT_MS,
-    details: "What else is in the store stays as it is. Some hundred pairs are written at a time. " +
-      "Versions continue above those of the file; that requires the admin role. " +
-      "FILE may also be the SQLite file of a Deno.openKv or a denokv; stop the program that writes it first.",
+    details:
+      `Writes keys in batches, overwriting existing values and leaving other keys unchanged. New versions
+continue above those in the file, which requires the admin role. FILE may also be the SQLite file of
+Deno.openKv or denokv; stop the program that writes to it first.
+
+A malformed or truncated file exits with code 2. Keys imported before the error are kept.`,
     examples: [
-      "drafty client import backup.jsonl",
-      "zcat all.gz | drafty client import -",
-      "drafty client import old.sqlite --db shop",
+      "drafty import backup.jsonl",
+      "zcat all.gz | drafty import -",
+      "drafty import old.sqlite --db shop",
     ],
-    load: async () => (await import("../backup/import_action.ts")).importPairs,
+    loadAction: async () => (await import("../backup/import_action.ts")).importPairs,
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * `client watch` prints a line for each change when it happens.
+ * `drafty watch` prints a line for each change when it happens.
  *
  * @module
  */
@@ -44,7 +44,7 @@ function watchedBy(
   const prefix = given.values.get("prefix");
   const isAll = given.flags.has("all");
   if (isAll === (words.length > 0 || prefix !== undefined)) {
-    throw new UsageError("client watch takes keys, --prefix, or --all for everything; give one of them");
+    throw new UsageError("watch takes keys, --prefix, or --all for everything; give one of them");
   }
   if (isAll) return { space: spaceOf(given), watched: {} };
   const { space, keys } = typedKeys(given, [...words, ...(prefix === undefined ? [] : [prefix])]);

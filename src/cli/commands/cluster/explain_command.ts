@@ -26,11 +26,8 @@ import { durationMs, nodeNumber } from "../../values.ts";
 
 /** @param credentials those that were read already: a token may come from a pipe, which can be read only once */
 export async function runExplain(given: Arguments, io: CliIo, credentials?: Credentials): Promise<number> {
-  const [extra] = given.positionals;
-  if (extra !== undefined) {
-    throw new UsageError(`unexpected "${extra}"; explain takes no arguments, a node is --node ${extra}`);
-  }
-  const named = given.values.get("node");
+  const [named, extra] = [given.values.get("node") ?? [], given.positionals].flat();
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; usage: drafty explain [ID]`);
   const node = named === undefined ? undefined : nodeNumber("node", named);
   const timeout = given.values.get("timeout");
   const timeoutMs = timeout === undefined ? MAX_WAIT_MS : durationMs("timeout", timeout);

@@ -1,5 +1,5 @@
 /**
- * `drafty client status` asks every node separately, because each knows only its own state.
+ * `drafty status` asks every node separately, because each knows only its own state.
  *
  * @module
  */

@@ -1,9 +1,10 @@
 /**
- * `drafty client status --watch` shows the cluster again and again: on a terminal in one place, elsewhere one picture after
+ * `drafty status --watch` shows the cluster again and again: on a terminal in one place, elsewhere one picture after
  * the other.
  *
  * @module
  */
+import { pause } from "../../../client/store/pause.ts";
 import { runtimePlatform } from "../../../client/mod.ts";
 import { ClusterWatcher, type Picture } from "../../../diagnostics/overview/mod.ts";
 import { type NodeOrder, pictureLines } from "./cluster_diagram.ts";
@@ -47,7 +48,7 @@ export async function watchStatus(context: ActionContext): Promise<number> {
         ? jsonLine(jsonFrom(picture))
         : [...pictureLines(picture, "number", screen), "", ""].join("\n");
       await io.print(text);
-      await pause(PAUSE_MS);
+      await pause(runtimePlatform(), PAUSE_MS);
     }
   } finally {
     watcher.close();
@@ -93,7 +94,7 @@ async function showOn(
     while (!isOver) {
       picture = await look();
       draw();
-      await Promise.race([over.promise, pause(PAUSE_MS)]);
+      await Promise.race([over.promise, pause(runtimePlatform(), PAUSE_MS)]);
     }
   } finally {
     stopListening?.();
@@ -101,8 +102,4 @@ async function showOn(
     terminal.setRaw(false);
   }
   return EXIT_CODES.done;
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -16,7 +16,7 @@ const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
 /** Runs `drafty NAME DIR` with the directory. Errors of the system count as such, and not as bugs. */
 export function onDirectory(
   name: string,
-  run: (path: string, given: Arguments, io: CliIo) => Promise<number>,
+  run: (path: string, given: Arguments, io: CliIo) => number | Promise<number>,
 ): Run {
   return async (given, io) => {
     const path = directoryOf(name, given);

@@ -6,38 +6,32 @@
  */
 import { DenoFileSystem } from "../../../platform/deno/mod.ts";
 import type { ReadFile } from "../../../storage/file_system.ts";
-import type { CliIo } from "../../terminal/io.ts";
+import { Progress, type ProgressIo } from "../../terminal/progress.ts";
 import { sizeOf } from "../../formats/render.ts";
 
-/** Most directories are read sooner. */
-const PATIENCE_MS = 800;
-const FRAME_MS = 120;
-
-/** Calls `read` with the files of this machine, and shows its progress if it takes long. */
+/** Calls `read` with a file system that reports progress until `read` returns. */
 export function showReading<Result>(
-  io: Pick<CliIo, "isColourful" | "err">,
+  io: ProgressIo,
   read: (files: DenoFileSystem) => Result,
-  patienceMs = PATIENCE_MS,
+  delayMs?: number,
 ): Result {
   if (!io.isColourful) return read(new DenoFileSystem());
-  const files = new ShownFiles((text) => io.err(text), patienceMs);
-  try {
-    return read(files);
-  } finally {
-    files.clear();
-  }
+  using progress = new Progress(io, { delayMs });
+  let totalBytes = 0;
+  return read(
+    new CountingFileSystem((bytes) => {
+      totalBytes += bytes;
+      progress.update(totalBytes, `read ${sizeOf(totalBytes)}`);
+    }),
+  );
 }
 
-class ShownFiles extends DenoFileSystem {
-  readonly #tell: (text: string) => void;
-  #dueMs: number;
-  #bytes = 0;
-  #isShown = false;
+class CountingFileSystem extends DenoFileSystem {
+  readonly #count: (bytes: number) => void;
 
-  constructor(tell: (text: string) => void, patienceMs: number) {
+  constructor(count: (bytes: number) => void) {
     super();
-    this.#tell = tell;
-    this.#dueMs = performance.now() + patienceMs;
+    this.#count = count;
   }
 
   override read(path: string): Uint8Array {
@@ -58,20 +52,5 @@ class ShownFiles extends DenoFileSystem {
       },
       close: () => file.close(),
     };
-  }
-
-  /** Removes the line. What is read from now on belongs to lines that are printed. */
-  clear(): void {
-    this.#dueMs = Infinity;
-    if (this.#isShown) this.#tell("\r\x1b[K");
-  }
-
-  #count(bytes: number): void {
-    this.#bytes += bytes;
-    const nowMs = performance.now();
-    if (nowMs < this.#dueMs) return;
-    this.#dueMs = nowMs + FRAME_MS;
-    this.#isShown = true;
-    this.#tell(`\rread ${sizeOf(this.#bytes)} …\x1b[K`);
   }
 }

@@ -22,9 +22,9 @@ import { CommandError, EXIT_CODES } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { sizeOf } from "../../formats/render.ts";
 import { showReading } from "./read_progress.ts";
-import { progressOn } from "../sim/sim_progress.ts";
+import { Progress } from "../../terminal/progress.ts";
 
-export const runRecover = onDirectory("recover", async (path, given, io) => {
+export const runRecover = onDirectory("recover", (path, given, io) => {
   const fileSystem = new DenoFileSystem();
   if (finishReplacing(fileSystem, path)) {
     io.out(`${path}: was recovered before, up to its last step; that is done now: start the node\n`);
@@ -49,7 +49,7 @@ export const runRecover = onDirectory("recover", async (path, given, io) => {
       throw new CommandError("declined", `${path} is not recovered, and nothing was changed`);
     }
   }
-  const made = await write(fileSystem, path, survivor, io);
+  const made = write(fileSystem, path, survivor, io);
   replaceDirectory(fileSystem, path, keptAs);
   io.out(whatIsNext(survivor, { ...made, keptAs }));
   return EXIT_CODES.done;
@@ -68,16 +68,16 @@ function lockOf(fileSystem: DenoFileSystem, path: string): Disposable | undefine
   }
 }
 
-async function write(
+function write(
   fileSystem: DenoFileSystem,
   path: string,
   survivor: Survivor,
   io: CliIo,
-): Promise<Omit<Recovery, "keptAs">> {
+): Omit<Recovery, "keptAs"> {
   const totalBytes = survivor.store.approximateBytes;
-  const progress = await progressOn(io, totalBytes, false);
+  using progress = new Progress(io, { total: totalBytes });
   const show = (writtenBytes: number) =>
-    progress?.update(Math.min(writtenBytes, totalBytes), `${sizeOf(writtenBytes)} written`);
+    progress.update(Math.min(writtenBytes, totalBytes), `${sizeOf(writtenBytes)} written`);
   try {
     return writeBeside(fileSystem, path, survivor, show);
   } catch (error) {
@@ -87,8 +87,6 @@ async function write(
       ? `; it takes ${sizeOf(totalBytes)} beside the old directory`
       : "";
     throw notDone(path, `${cause.message}${needed}`);
-  } finally {
-    progress?.stop();
   }
 }
 
@@ -115,7 +113,7 @@ function whatIsNext({ node, clusterId }: Survivor, { clusterUid, index, keptAs }
 the old directory is kept as ${keptAs}
 
 Start node ${node}. For each other node: move its data directory away, then
-  drafty client register N HOST:PEER:CLIENT
-  drafty --node N --join HOST:CLIENT      with the client port of node ${node}
+  drafty member add N HOST:PEER:CLIENT
+  drafty serve --node N --join HOST:CLIENT      with the client port of node ${node}
 `;
 }

@@ -6,7 +6,8 @@
  *
  * @module
  */
-import { RpcClient } from "../../../client/mod.ts";
+import { RpcClient, runtimePlatform } from "../../../client/mod.ts";
+import { pause } from "../../../client/store/pause.ts";
 import type { LogRecord } from "../../../platform/deno/log_formats.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import { shownOn } from "../../terminal/word_wrap.ts";
@@ -56,16 +57,16 @@ class Lesson {
     );
     for (const { address } of cluster.nodes) cluster.start(address.id);
     const first = await this.#electedAfter(() => {});
-    await pause(PAUSE_MS);
+    await pause(runtimePlatform(), PAUSE_MS);
 
     this.#chapter("A client writes. When does it get its answer: before or after the other nodes have it?");
     await client.put("colour", "green");
-    await pause(PAUSE_MS);
+    await pause(runtimePlatform(), PAUSE_MS);
 
     this.#chapter(`kill -9: node ${first}, the leader, says nothing more. Who notices first, and when?`);
     await this.#electedAfter(() => cluster.end(first, "SIGKILL"));
     await client.put("shape", "round");
-    await pause(PAUSE_MS);
+    await pause(runtimePlatform(), PAUSE_MS);
 
     this.#chapter(`Node ${first} comes back. Does it lead again? What is it missing?`);
     await this.#waitForRecord(
@@ -73,7 +74,7 @@ class Lesson {
       ({ node, sent, success }) => node === first && sent === "AppendEntriesResponse" && success === true,
       () => cluster.start(first),
     );
-    await pause(PAUSE_MS);
+    await pause(runtimePlatform(), PAUSE_MS);
     this.#isOver = true;
 
     const values = await Promise.all(["colour", "shape"].map((key) => client.get(key)));
@@ -117,8 +118,4 @@ class Lesson {
     const text = shownOn(this.#io, title);
     this.#io.out(`\n${this.#io.isColourful ? `\x1b[1m${text}\x1b[0m` : text}`);
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

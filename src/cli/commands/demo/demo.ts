@@ -82,7 +82,9 @@ class Demo {
   #adviseNext(): void {
     const drafty = typedCommand();
     this.#chapter("The same by hand, each line in a terminal of its own");
-    for (const args of ["--node 1", "--node 2", "--node 3", "client status"]) this.#say(`${drafty} ${args}`);
+    for (const args of ["serve --node 1", "serve --node 2", "serve --node 3", "status"]) {
+      this.#say(`${drafty} ${args}`);
+    }
     this.#chapter("All commands");
     this.#say(`${drafty} help`);
   }

@@ -1,5 +1,5 @@
 /**
- * Standard error for a command that must never stand still. `client lock` shares the stream with its program, which may
+ * Standard error for a command that must never stand still. `drafty lock` shares the stream with its program, which may
  * have filled it. If a message waited for the reader, the lock would not be renewed, and the program not be ended.
  *
  * @module

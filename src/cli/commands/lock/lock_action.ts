@@ -1,5 +1,5 @@
 /**
- * `client lock` and `client elect` run a program while they hold a lock.
+ * `drafty lock` and `drafty elect` run a program while they hold a lock.
  *
  * @module
  */

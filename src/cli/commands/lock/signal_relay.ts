@@ -1,5 +1,5 @@
 /**
- * Signal handling for `client lock`: a signal cancels the wait for the lock, or is forwarded to the program.
+ * Signal handling for `drafty lock`: a signal cancels the wait for the lock, or is forwarded to the program.
  *
  * @module
  */

@@ -9,44 +9,47 @@ import { type Command, CONFIG_OPTION } from "../../command.ts";
 export const ACCESS_COMMANDS: readonly Command[] = [
   {
     name: "token",
-    summary: "say who may do what: make, list and remove the tokens of a cluster",
+    group: "security",
+    summary: "add, list, rotate or remove access tokens",
     parameters: ["add|list|rotate|remove", "[NAME]"],
     usage: [
-      "token add NAME --role read|write|admin [--space DATABASE | --native] [--prefix P]",
+      "token add NAME --role read|write|admin [--db NAME | --native] [--prefix P]",
       "token list",
       "token rotate NAME [--retire]",
       "token remove NAME",
     ],
     options: [
       CONFIG_OPTION,
-      { name: "role", value: "ROLE", summary: "read; write, which reads too; or admin, for everything" },
-      { name: "space", value: "DATABASE", summary: "only for this database of tuple keys" },
-      { name: "native", summary: "only for plain keys" },
+      { name: "role", value: "ROLE", summary: "read, write (includes read) or admin" },
+      { name: "db", value: "NAME", summary: "restrict the token to this database" },
+      { name: "native", summary: "restrict the token to plain keys" },
       {
         name: "prefix",
         value: "P",
-        summary: `only for keys that begin so: plain ones with text, those of a database with '["users"]'`,
+        summary: "restrict the token to a key prefix: text, or a tuple such as '[\"users\"]'",
       },
-      { name: "certificate", summary: "make no token: only a client certificate with this name will do" },
+      {
+        name: "certificate",
+        summary: "authenticate by a client certificate with this name instead of a token",
+      },
       { name: "retire", summary: "finish a rotation: keep only the newest token with this name" },
       { name: "json", summary: "print one JSON value" },
     ],
     details:
-      `The tokens are in the file that cluster.toml names as [access] tokens, on each machine with a node. add makes that
-file if there is none, and tells cluster.toml of it. The file has hashes: the token itself is shown once, by add, on
-standard output. Copy the file to the other nodes. They read it again when it changes; what was begun with a token that
-is gone ends.
+      `Token hashes are stored in the file named by access.tokens in cluster.toml. add creates that file and
+setting if needed, and prints the token once, to standard output. Copy the file to every node. Nodes
+reload it when it changes and cancel operations that use a removed token.
 
-Leases and sessions belong to the name. rotate prints a new token with the same name and rights; the previous one
-stays valid until rotate --retire.
+Leases and sessions belong to the token's name. rotate prints a new token with the same name and
+permissions; the previous one stays valid until rotate --retire.
 
-Programs have their token in DRAFTY_TOKEN, or in a file that DRAFTY_TOKEN_FILE or --token-file names.
+Clients read their token from DRAFTY_TOKEN, or from the file named by DRAFTY_TOKEN_FILE or --token-file.
 
-Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 3 configuration.`,
+Exit codes: 0 success, 1 name not found or already in use, 2 usage error, 3 configuration error.`,
     examples: [
       "drafty token add operator --role admin > operator.token && chmod 600 operator.token",
       "drafty token add shop --role write --prefix shop/",
-      `drafty token add report --role read --space default --prefix '["orders"]'`,
+      `drafty token add report --role read --db default --prefix '["orders"]'`,
       "drafty token list",
       "drafty token remove shop",
     ],
@@ -54,8 +57,9 @@ Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 
   },
   {
     name: "cert",
-    summary: "make the certificates with which nodes and clients know each other",
-    parameters: ["init|node|client|show", "[WHO]"],
+    group: "security",
+    summary: "create a CA and issue TLS certificates",
+    parameters: ["init|node|client|show", "[NAME]"],
     usage: [
       "cert init [--next | --retire] [--dir DIR] [--days N] [--json]",
       "cert node N [--config FILE] [--host HOST,...] [--dir DIR] [--days N] [--json]",
@@ -63,27 +67,30 @@ Exit codes: 0 done, 1 there is no such token, or there is one already, 2 usage, 
       "cert show [--dir DIR] [--json]",
     ],
     options: [
-      { name: "dir", value: "DIR", summary: "where the files are, by default tls" },
+      { name: "dir", value: "DIR", summary: "certificate directory (default: tls)" },
       CONFIG_OPTION,
       {
         name: "host",
         value: "HOST,...",
-        summary: "other names and addresses of the node, besides that in the configuration",
+        summary: "host names and IP addresses in addition to the configured one",
       },
-      { name: "days", value: "N", summary: "how long it is valid: by default 365, an authority 3650" },
-      { name: "next", summary: "make another authority, which is to replace the old one" },
-      { name: "retire", destructive: true, summary: "trust only the newest authority from now on" },
+      { name: "days", value: "N", summary: "validity period (default: 365, or 3650 for a CA)" },
+      { name: "next", summary: "start a CA rotation by creating the next CA" },
+      { name: "retire", destructive: true, summary: "finish a CA rotation: trust only the newest CA" },
       { name: "json", summary: "print one JSON value" },
     ],
     details:
-      `init makes an authority of your own for one cluster, node and client make what it certifies. Each says at the end
-what to copy where, and what the configuration needs. A certificate that is there already is made anew, for the same
-key and hosts: copy it to its place, and a running node uses it within seconds. Under another authority it gets a new
-key, since the old one may be stolen. No key is ever overwritten.
+      `init creates a certificate authority (CA) for one cluster; node and client issue certificates. Each prints
+which files to copy and what to configure.
 
-The key of the authority (ca-....key) opens every door of the cluster. No node needs it: keep it elsewhere.
+Issuing an existing certificate renews it with the same key and hosts. Running nodes reload it within
+seconds. Under a new CA it gets a new key, in case the old one was compromised. Keys are never
+overwritten.
 
-Exit codes: 0 done, 1 there was nothing to retire, 2 usage, 3 there is an authority already, or none yet.`,
+The CA's private key (ca-....key) grants full access to the cluster. Nodes do not need it; store it
+elsewhere.
+
+Exit codes: 0 success, 1 nothing to retire, 2 usage error, 3 CA missing or already present.`,
     examples: [
       "drafty cert init",
       "drafty cert node 1",
@@ -95,20 +102,30 @@ Exit codes: 0 done, 1 there was nothing to retire, 2 usage, 3 there is an author
   },
   {
     name: "permissions",
-    summary: "print what Deno has to allow a node, and no more: for a service",
+    group: "security",
+    summary: "print the minimal Deno permission flags for a node",
     usage: ["permissions [--node N] [--config FILE] [--data DIR]"],
     options: [
-      { name: "node", value: "N", summary: "for this node; by default flags that do for each one" },
+      {
+        name: "node",
+        value: "N",
+        summary: "print flags for this node (default: flags that suit every node)",
+      },
       CONFIG_OPTION,
-      { name: "data", value: "DIR", summary: "as for the node; by default the [storage] directory" },
+      {
+        name: "data",
+        value: "DIR",
+        summary: "the node's --data option (default: storage.directory in the configuration)",
+      },
     ],
     details:
-      `They are flags for deno run. With them a node reaches only the addresses in the configuration: write a new member
-there before you register it. Where nodes have names, it may connect anywhere, since names change their addresses.
+      `Pass the flags to deno run. They restrict the node to the configured addresses, so add a new member to the
+configuration before running drafty member add. If nodes are configured by host name, outgoing connections
+are unrestricted, because DNS records can change.
 
-Ask the file that the node will run: the flags let it read that file. The directory above the data directories has to
-be there. deploy/ has a service that uses this command.`,
-    examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js --node 1"],
+Run this command from the same program file as the node, since the flags grant read access to it. The
+parent of the data directories must exist. See deploy/ for a systemd unit that uses it.`,
+    examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js serve --node 1"],
     load: async () => {
       const { runPermissions } = await import("../serve/permissions_command.ts");
       return (given, io) => Promise.resolve(runPermissions(given, io));

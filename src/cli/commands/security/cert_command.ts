@@ -139,7 +139,7 @@ async function certifyClient(
   const { cert, key } = files.pathsOf(name);
   io.out(
     `\nCopy ${files.authorityPath}, ${cert} and ${key} to the machine of the client, and name them there:\n\n` +
-      `DRAFTY_TLS_CERT=${cert} DRAFTY_TLS_KEY=${key} drafty client status\n`,
+      `DRAFTY_TLS_CERT=${cert} DRAFTY_TLS_KEY=${key} drafty status\n`,
   );
   return EXIT_CODES.done;
 }

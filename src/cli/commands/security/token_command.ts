@@ -62,7 +62,7 @@ async function add(name: string, given: Arguments, io: CliIo): Promise<number> {
   const scope = scopeOf(given);
   if (role === "admin" && scope !== undefined) {
     throw new UsageError(
-      "an admin may do everything, so --space, --native and --prefix limit nothing; leave them out",
+      "an admin may do everything, so --db, --native and --prefix limit nothing; leave them out",
     );
   }
   const file = new TokenFile(given);
@@ -97,7 +97,7 @@ function list(given: Arguments, io: CliIo): number {
       name,
       role,
       scopes: scopes === "everywhere" ? null : scopes.map(({ space, prefix }) => ({
-        space: space === "" ? null : space,
+        database: space === "" ? null : space,
         prefix: prefix.length === 0 ? null : jsonOfKey(space, prefix),
       })),
       has_token: tokenHash !== undefined,
@@ -121,7 +121,7 @@ function list(given: Arguments, io: CliIo): number {
 
 /** Adds a token with the same name and rights, so that clients can switch to it and keep their leases and sessions. */
 async function rotate(name: string, given: Arguments, io: CliIo): Promise<number> {
-  const option = ["role", "space", "prefix", "native", "certificate"]
+  const option = ["role", "db", "prefix", "native", "certificate"]
     .find((option) => given.values.has(option) || given.flags.has(option));
   if (option !== undefined) throw new UsageError(`token rotate keeps the token's rights; omit --${option}`);
   if (given.flags.has("retire")) return remove(name, given, io);
@@ -279,14 +279,14 @@ function roleOf({ values }: Arguments): Role {
 }
 
 function scopeOf({ flags, values }: Arguments): ScopeText | undefined {
-  const [space, prefix] = [values.get("space"), values.get("prefix")];
+  const [space, prefix] = [values.get("db"), values.get("prefix")];
   const isNative = flags.has("native");
   if (isNative && space !== undefined) {
-    throw new UsageError("--native and --space exclude each other; give one");
+    throw new UsageError("--native and --db exclude each other; give one");
   }
-  if (prefix === undefined) return space === undefined ? isNative ? {} : undefined : { space };
+  if (prefix === undefined) return space === undefined ? isNative ? {} : undefined : { database: space };
   if (prefix.startsWith("[") && !isNative) {
-    return { space: space ?? DEFAULT_DATABASE, prefix: tupleOf(prefix) };
+    return { database: space ?? DEFAULT_DATABASE, prefix: tupleOf(prefix) };
   }
   if (space === undefined) return { prefix };
   throw new UsageError(

@@ -1,5 +1,5 @@
 /**
- * `drafty --node N` runs a node until somebody stops it.
+ * `drafty serve --node N` runs a node until somebody stops it.
  *
  * @module
  */
@@ -174,10 +174,14 @@ function attachConsole(
 function optionsOf(given: Arguments): { options: ServingOptions; join: ServerAddress | undefined } {
   const [extra] = given.positionals;
   if (extra !== undefined) {
-    throw new UsageError(`unexpected "${extra}"; a command comes first: drafty ${extra}`);
+    throw new UsageError(
+      `unexpected argument "${extra}"; usage: drafty serve --node N, or drafty COMMAND [OPTIONS]`,
+    );
   }
   const number = given.values.get("node");
-  if (number === undefined) throw new UsageError("--node is missing; give the node to run: drafty --node 1");
+  if (number === undefined) {
+    throw new UsageError("--node is missing; give the node to run: drafty serve --node 1");
+  }
   const node = nodeNumber("node", number);
   if (given.flags.has("new-cluster") && given.flags.has("rejoin")) {
     throw new UsageError(

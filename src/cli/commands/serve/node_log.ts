@@ -1,5 +1,5 @@
 /**
- * The log of `drafty --node N`: its form, and how much is in it.
+ * The log of `drafty serve --node N`: its form, and how much is in it.
  *
  * @module
  */
@@ -19,7 +19,7 @@ export function nodeLogOf({ values }: Arguments): LineLog {
 }
 
 /**
- * A person reads the log if there is a terminal anywhere: `drafty --node 1 2>&1 | tee log` is typed at one, though the log
+ * A person reads the log if there is a terminal anywhere: `drafty serve --node 1 2>&1 | tee log` is typed at one, though the log
  * goes into a pipe. A service, a container and a job of cron have none, and the programs that read their logs want
  * data.
  */

@@ -24,7 +24,8 @@ import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import { type CliIo, ClosedPipe } from "../../terminal/io.ts";
 import { argumentsOfRun, HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
-import { breather, type Progress, progressOn } from "./sim_progress.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { createYielder } from "./yielder.ts";
 import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
 import { runShared } from "./sim_jobs.ts";
 import { shrunk } from "./sim_shrink.ts";
@@ -70,7 +71,7 @@ async function simulate(given: Arguments, io: CliIo): Promise<number> {
   const run = runnerOf(options);
   if (options.tellsEach) return await tellEach(options, run, io);
   if (!options.isJson) io.out(headOf(options));
-  const progress = await progressOn(io, options.seeds, options.isJson);
+  using progress = new Progress(io, { total: options.seeds, quiet: options.isJson });
   const tally = new Tally();
   const startMs = performance.now();
   const note = (outcome: Outcome) => {
@@ -79,7 +80,7 @@ async function simulate(given: Arguments, io: CliIo): Promise<number> {
   };
   const traced = await (options.jobs > 1 ? runAllShared : runAll)(options, run, tally, note);
   const wallMs = performance.now() - startMs;
-  progress?.stop();
+  progress.stop();
   if (options.tracePath !== undefined && traced === undefined) {
     saveTrace(options.tracePath, await run(options.firstSeed, { records: true }), io);
   }
@@ -98,7 +99,7 @@ async function runAll(
   _tally: Tally,
   note: (outcome: Outcome) => void,
 ): Promise<RunResult | undefined> {
-  const breathe = breather();
+  const breathe = createYielder();
   let traced: RunResult | undefined;
   for await (const result of campaign(firstSeed, seeds, run)) {
     note(result);
@@ -124,7 +125,7 @@ async function runAllShared(
 }
 
 async function tellEach({ firstSeed, seeds }: SimOptions, run: Runner, io: CliIo): Promise<number> {
-  const breathe = breather();
+  const breathe = createYielder();
   let exitCode = 0;
   for await (const result of campaign(firstSeed, seeds, run)) {
     const { seed, failure, simulatedMs, events, faults, operations } = result;
@@ -235,16 +236,16 @@ async function runMutants(given: Arguments, io: CliIo): Promise<number> {
   const clash = ["library", "storm"].find((flag) => given.flags.has(flag)) ?? [...given.values.keys()][0];
   if (clash !== undefined) throw new UsageError(`--${clash} does not go with --mutants; leave it out`);
   const isJson = given.flags.has("json");
-  const progress = await progressOn(io, MUTANTS.length, isJson);
-  const breathe = breather();
+  using progress = new Progress(io, { total: MUTANTS.length, quiet: isJson });
+  const breathe = createYielder();
   const startMs = performance.now();
   const verdicts: MutantVerdict[] = [];
   for (const mutant of MUTANTS) {
     verdicts.push(hunt(mutant, HUNT_SEEDS, (seed, { records }) => runMutant(mutant, seed, records)));
-    progress?.update(verdicts.length, mutant.name);
+    progress.update(verdicts.length, mutant.name);
     await breathe();
   }
-  progress?.stop();
+  progress.stop();
   const survivors = verdicts.filter(({ killed }) => killed === undefined);
   if (isJson) {
     const mutants = verdicts.map(({ mutant, killed, seeds }) => (
@@ -261,8 +262,7 @@ async function runMutants(given: Arguments, io: CliIo): Promise<number> {
 
 // ------------------------------------------------------------------------------------------- within
 
-function showProgress(progress: Progress | undefined, tally: Tally, wallMs: number): void {
-  if (progress === undefined) return;
+function showProgress(progress: Progress, tally: Tally, wallMs: number): void {
   const perSecond = (tally.seeds * 1_000 / Math.max(wallMs, 1)).toFixed(1);
   const ratio = Math.round(tally.simulatedMs / Math.max(wallMs, 1));
   progress.update(tally.seeds, `${perSecond} seeds/s, ${ratio} × real time, ${tally.failed.length} failed`);

@@ -7,7 +7,8 @@ import type { Command } from "../../command.ts";
 
 export const SIM_COMMAND: Command = {
   name: "sim",
-  summary: "run the cluster in a simulated world that breaks it",
+  group: "tools",
+  summary: "run the deterministic simulator with fault injection",
   usage: [
     "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--storm] [--library] [--json]",
     "sim [--seed S] [--seeds N] [--jobs N] --scenario NAME [--json]",
@@ -18,47 +19,48 @@ export const SIM_COMMAND: Command = {
     {
       name: "seed",
       value: "S",
-      summary: "the first seed, and the only one without --seeds; else by chance",
+      summary: "first seed, or the only one without --seeds (default: random)",
     },
-    { name: "seeds", value: "N", summary: "how many seeds to run, by default 100" },
-    { name: "jobs", value: "N", summary: "share the seeds among N processes, one for each core to use" },
+    { name: "seeds", value: "N", summary: "number of seeds to run (default: 100)" },
+    { name: "jobs", value: "N", summary: "number of parallel processes" },
     {
       name: "nodes",
       value: "N",
-      summary: "the size of the cluster, 1 to 7; by default 3 or 5, by the seed",
+      summary: "cluster size, 1 to 7 (default: 3 or 5, depending on the seed)",
     },
     {
       name: "scenario",
       value: "NAME",
-      summary: "play a scenario and tell its story; --scenario list shows all",
+      summary: "run a scripted scenario; --scenario list shows all",
     },
     {
       name: "bug",
       value: "NAME",
-      summary: "put a bug back and see what comes of it; --bug list shows all",
+      summary: "inject a known bug; --bug list shows all",
     },
-    { name: "storm", summary: "let a few kinds of faults strike up to 200 times a minute" },
-    { name: "library", summary: "run the client through its promises, as programs do: slower" },
-    { name: "columns", summary: "tell a story with a column for each node, and the logs under it" },
+    { name: "storm", summary: "inject a few kinds of fault up to 200 times a minute" },
+    { name: "library", summary: "drive clients through the public async API (slower)" },
+    { name: "columns", summary: "print the report with one column per node, followed by the logs" },
     {
       name: "trace",
       value: "FILE",
-      summary: "write all that happened in the run that is told, in sentences; - prints it",
+      summary: "write a full trace of the reported run; - for standard output",
     },
-    { name: "mutants", summary: "put every bug back, one by one, and show which promise it breaks" },
+    { name: "mutants", summary: "inject each known bug in turn and show which invariant catches it" },
     { name: "json", summary: "print one JSON object" },
-    { name: "each", summary: "print a line of JSON for each seed, as soon as it has run" },
+    { name: "each", summary: "print one line of JSON as each seed finishes" },
   ],
   details:
-    `Nodes and clients are the real ones; network, disks and clocks are simulated, and fail as the seed has it. Every
-promise of Raft is checked after every event, and at the end whether the clients saw one consistent store.
+    `Runs the real node and client code on a simulated network, disks and clocks, with faults chosen by the
+seed. Raft's invariants are checked after every event, and linearizability at the end.
 
-A bug is shown in its own scenario; one that has none is looked for on seeds.
+--bug runs the bug's scenario if it has one, and searches seeds otherwise.
 
-A seed gives the same run every time: one run in 50 is run twice, and the two must be the same. A failure is shrunk to
-the few faults that it takes, and told as a story, with the command to see it again.
+A seed always produces the same run; one run in 50 is repeated to verify this. A failure is shrunk to the
+faults needed to trigger it and reported with the command that reproduces it.
 
-Exit codes: 0 all held, 1 a seed failed (with --bug: the bug was noticed; with --mutants: one was not), 2 usage.`,
+Exit codes: 0 passed, 1 a seed failed (with --bug: the bug was caught; with --mutants: one was missed), 2
+usage error.`,
   examples: [
     "drafty sim",
     "drafty sim --seeds 2000 --jobs 4",

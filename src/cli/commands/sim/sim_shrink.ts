@@ -6,7 +6,8 @@
 import type { RunOptions, RunResult } from "../../../sim/run.ts";
 import { shrinking, type Shrunk } from "../../../sim/report/shrink.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { breather, progressOn } from "./sim_progress.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { createYielder } from "./yielder.ts";
 
 const EXIT_INTERRUPTED = 130;
 
@@ -17,18 +18,18 @@ export async function shrunk(
   isQuiet: boolean,
 ): Promise<Shrunk> {
   using impatience = new Impatience();
-  const breathe = breather();
+  const breathe = createYielder();
   const steps = shrinking(options, failed);
   let step = steps.next();
   if (step.done === true) return step.value;
-  const progress = await progressOn(io, step.value.maxRuns, isQuiet);
+  using progress = new Progress(io, { total: step.value.maxRuns, quiet: isQuiet });
   while (step.done !== true) {
     const { runs, faultsLeft } = step.value;
-    progress?.update(runs, `making it small: ${faultsLeft} faults left; Ctrl-C tells it as it is`);
+    progress.update(runs, `making it small: ${faultsLeft} faults left; Ctrl-C tells it as it is`);
     await breathe();
     step = steps.next(impatience.isShown ? "enough" : undefined);
   }
-  progress?.stop();
+  progress.stop();
   return step.value;
 }
 

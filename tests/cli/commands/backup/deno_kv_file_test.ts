@@ -1,5 +1,7 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { denoKvPairs } from "../../../../src/cli/commands/backup/deno_kv_file.ts";
+import { UsageError } from "../../../../src/cli/errors.ts";
+import { IoError } from "../../../../src/cli/terminal/io.ts";
 import { permitted } from "../../capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
@@ -41,5 +43,20 @@ Deno.test({
     });
     assertEquals(pairs.map(({ value }) => value.encoding), ["v8", "v8"]);
     assertEquals(new TextDecoder().decode(pairs[0]?.value.value).includes("too late"), true);
+  },
+});
+
+Deno.test({
+  name: named("a corrupt SQLite file is invalid input, and a missing one is an I/O error"),
+  ignore: !isAllowed,
+  async fn() {
+    const path = Deno.makeTempFileSync();
+    try {
+      Deno.writeTextFileSync(path, "SQLite format 3\0".padEnd(4096, "x"));
+      await assertRejects(() => denoKvPairs(path).next(), UsageError);
+    } finally {
+      Deno.removeSync(path);
+    }
+    await assertRejects(() => denoKvPairs(path).next(), IoError);
   },
 });

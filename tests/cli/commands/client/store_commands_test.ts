@@ -115,7 +115,7 @@ processTest("an export says what it leaves out, and an import what a file lacks"
   Deno.symlinkSync(file, `${fixture.folder}/link`);
   assertEquals((await fixture.run("export", "--everything", "link")).code, 0);
   const lines = Deno.readTextFileSync(file).trimEnd().split("\n");
-  for (const [count, code] of [[0, 6], [1, 6], [2, 6], [3, 0]]) {
+  for (const [count, code] of [[0, 2], [1, 2], [2, 2], [3, 0]]) {
     Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
     assertEquals((await fixture.run("import", file)).code, code, `${count} of ${lines.length} lines`);
   }
@@ -218,7 +218,7 @@ processTest(
     }
     const { code, err } = await fixture.run("import", file, "--db", "damaged");
     await storeOf(fixture).dropDatabase("damaged");
-    assertEquals(code, 6);
+    assertEquals(code, 2);
     golden("import-corrupt-sqlite", err);
   },
 );
@@ -231,7 +231,7 @@ processTest("an import leaves the SQLite file of another program as it is", asyn
   }
   const before = Deno.readFileSync(file);
   const { code, err } = await fixture.run("import", file);
-  assertEquals(code, 6);
+  assertEquals(code, 2);
   golden("import-foreign-sqlite", err);
   assertEquals(Deno.readFileSync(file), before);
 });

@@ -180,10 +180,10 @@ netTest(
       for (const command of [["explain"], ["explain", "--node", "9"], ["client", "explain"]]) {
         Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${nodes}`);
         golden("wrong-cluster-id", failureText(await run(...command, "--config", config), 7));
-        Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${other}"\n${nodes}`);
+        Deno.writeTextFileSync(config, `[cluster]\nexpected_uid = "${other}"\n${nodes}`);
         golden("wrong-cluster-uid", failureText(await run(...command, "--config", config), 7));
       }
-      Deno.writeTextFileSync(config, `[cluster]\nid_pin = "${uid}"\n${nodes}`);
+      Deno.writeTextFileSync(config, `[cluster]\nexpected_uid = "${uid}"\n${nodes}`);
       assertEquals((await run("explain", "--config", config)).exitCode, 0);
     }),
 );
@@ -213,7 +213,7 @@ netTest("silenceAt() tells why there is no answer", async () => {
 });
 
 netTest("explain refuses what makes no sense", async () => {
-  golden("positional-node", failureText(await run("explain", "2"), 2));
+  golden("positional-node", failureText(await run("explain", "2", "3"), 2));
   golden("invalid-node", failureText(await run("explain", "--node", "0"), 2));
 });
 

@@ -271,7 +271,7 @@ statusTest(
     const uid = "0123456789abcdef0123456789abcdef";
     const other = "f".repeat(32);
     for (
-      const [setting, exitCode] of [[`id_pin = "${uid}"`, 0], [`id_pin = "${other}"`, 7], [
+      const [setting, exitCode] of [[`expected_uid = "${uid}"`, 0], [`expected_uid = "${other}"`, 7], [
         'id = "shop"',
         7,
       ]] as const

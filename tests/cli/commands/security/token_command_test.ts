@@ -60,9 +60,14 @@ tokenTest("drafty token list and remove know the tokens and their scopes", async
   assertSpelling(found);
   assertEquals(found, [
     { name: "operator", role: "admin", scopes: null, has_token: true },
-    { name: "shop", role: "write", scopes: [{ space: null, prefix: "shop/" }], has_token: true },
-    { name: "report", role: "read", scopes: [{ space: "default", prefix: ["orders", 1] }], has_token: true },
-    { name: "plain", role: "read", scopes: [{ space: null, prefix: null }], has_token: false },
+    { name: "shop", role: "write", scopes: [{ database: null, prefix: "shop/" }], has_token: true },
+    {
+      name: "report",
+      role: "read",
+      scopes: [{ database: "default", prefix: ["orders", 1] }],
+      has_token: true,
+    },
+    { name: "plain", role: "read", scopes: [{ database: null, prefix: null }], has_token: false },
   ]);
   golden("list", (await token("list")).out);
 
@@ -86,8 +91,8 @@ tokenTest(
     const codeOf = async (...words: string[]) => (await run("token", ...words, "--config", config)).exitCode;
     assertEquals(await codeOf("add", "a"), 2);
     assertEquals(await codeOf("add", "a", "--role", "root"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "admin", "--space", "db"), 2);
-    assertEquals(await codeOf("add", "a", "--role", "read", "--space", "db", "--prefix", "text"), 2);
+    assertEquals(await codeOf("add", "a", "--role", "admin", "--db", "db"), 2);
+    assertEquals(await codeOf("add", "a", "--role", "read", "--db", "db", "--prefix", "text"), 2);
     assertEquals(await codeOf("add", "a", "--role", "read", "--prefix", "[oops"), 2);
     assertEquals([...Deno.readDirSync(folder)].map(({ name }) => name), ["cluster.toml"]);
     await codeOf("add", "a", "--role", "read");

@@ -1,0 +1,69 @@
+/**
+ * Every key of `cluster.toml`, with its description. The parser accepts only these keys, and
+ * `docs/reference/configuration.md` is generated from them.
+ *
+ * @module
+ */
+
+/** Markdown descriptions, by table and key. */
+export const SETTINGS = {
+  cluster: {
+    id: "Cluster name. Nodes reject messages and data directories that belong to another cluster.",
+    expected_uid:
+      "Accept only the cluster with this UID (32 hex digits). Set it after bootstrap, which generates the UID.",
+    preset:
+      '`"production"` or `"classroom"`. Supplies the defaults for timing, `console`, `log_messages` and `polite`.',
+    heartbeat_ms: "Interval between the leader's heartbeats.",
+    election_timeout_ms:
+      "Range of the randomized election timeout. Defaults to 2.5 to 3 heartbeats, and must be at least 2.5.",
+    linger_ms: "How long an idle peer connection stays open. 0 is one-shot mode: one connection per message.",
+    read_from: 'Where clients send reads: `"leader"` or `"any"` node. Both are linearizable.',
+    watch_history_bytes:
+      "Size of each node's watch history. Lets a watcher resume on another node without missing events.",
+    console: "Allow console connections from the node's own host.",
+    log_messages: "Log every message.",
+    polite: "Use the courteous classroom wording.",
+    insecure:
+      "Let nodes listen on non-loopback addresses without TLS and tokens, and clients send tokens without TLS.",
+  },
+  access: {
+    tokens: "Path of the token file, which is reloaded when it changes. Without it, authentication is off.",
+  },
+  tls: {
+    ca: "Path of the trusted CA certificates. Required to enable TLS.",
+    cert: "Path of the node's certificate. `{node}` expands to the node ID. Clients do not need it.",
+    key: "Path of the node's private key. Required with `cert`.",
+    optional:
+      "If `true`, also allow plaintext connections. Use only while migrating a running cluster to TLS.",
+  },
+  limits: {
+    memory_bytes:
+      "Memory budget for connections. Defaults to an eighth of the host's memory, between 176 and 288 MiB.",
+    client_connections: "Maximum connections on the client port.",
+    peer_connections: "Maximum connections on the peer port.",
+    http_connections: "Maximum connections on the HTTP port.",
+    connections_per_address: "Maximum connections per port from one IPv4 address or IPv6 /64.",
+    pending_connections: "Maximum connections per port that have not yet sent a complete message.",
+    frame_timeout_ms: "Time allowed for a connection's first message, and for completing any later one.",
+    idle_timeout_ms: "How long a client may stay idle or leave its responses unread.",
+    frame_bytes: "Maximum size of a client message.",
+    requests_in_flight: "Maximum pending requests per connection. Puts that share a frame count as one.",
+    large_responses:
+      "Maximum pending requests per connection that have large responses, such as range reads.",
+    subscriptions: "Maximum subscriptions (watches) per connection.",
+  },
+  storage: {
+    directory: "Node N stores its data in `directory/N`.",
+    segment_bytes: "Approximate size of a write-ahead log segment.",
+    snapshot_after_bytes:
+      "Log growth that triggers a snapshot and compaction. The size of the stored data applies if it is larger.",
+  },
+  nodes: {
+    id: "Unique node ID. Required.",
+    host: "Host name or IP address advertised to peers and clients. Required.",
+    listen: 'Address to bind to, such as `"0.0.0.0"`. Defaults to `host`.',
+    peer_port: "Port for Raft traffic. Required.",
+    client_port: "Port for clients. Required.",
+    http_port: "Port for Deno KV, health checks, metrics and the dashboard. Without it, HTTP is off.",
+  },
+} as const;
