@@ -21,7 +21,7 @@ export function seriesOf(scrapes: readonly Scrape[]): { series: string; values: 
     const [first = "_", ...rest] = moments.map((samples) => samples.get(series) ?? "_");
     const last = rest.at(-1) ?? first;
     // Whoever is silent stays so: a test does not wait for a minute.
-    const growth = series.includes("_silence_seconds") && Number(last) > 0.5 ? STEP_SECONDS : 0;
+    const growth = series.includes("_last_contact_seconds") && Number(last) > 0.5 ? STEP_SECONDS : 0;
     const before = first === "_" ? `_x${STEPS_BEFORE}` : `${first}x${STEPS_BEFORE}`;
     const after = last === "_" ? `_x${STEPS_AFTER}` : `${last}+${growth}x${STEPS_AFTER}`;
     return { series, values: [before, ...rest.slice(0, -1), after].join(" ") };
