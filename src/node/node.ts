@@ -158,17 +158,7 @@ export class Node {
       this.#addresses = parts.addresses ??
         { listensAt: this.#replica.addressOf(options.node) ?? notAMember(options) };
       this.#requirePinnedCluster();
-      // Only a commit shows that the pin does not fit, and the last node of a new cluster never sees one.
-      if (config.idPin !== undefined && !this.#isPinChecked) {
-        this.#log(`${this.#loop.turn} ${pinSentence(config)}`, namedEvent("cluster_pinned"));
-      }
-      const notice = elsewhereNotice(options.node, this.#addresses, this.#replica.addressOf(options.node));
-      if (notice !== undefined) {
-        this.#log(
-          `${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`,
-          namedEvent("address_mismatch"),
-        );
-      }
+      this.#logConfigurationNotices(options);
     } catch (error) {
       this.letGo();
       throw error;
@@ -208,6 +198,21 @@ export class Node {
       request: (asker, request) => this.#loop.handle(request.type, this.#request, asker, request),
     });
     if (options.hasConsole ?? config.hasConsole) this.#consoleDoor = new ConsoleDoor(this.inside);
+  }
+
+  #logConfigurationNotices(options: BareNodeOptions): void {
+    const { config } = options;
+    // Only a commit shows that the pin does not fit, and the last node of a new cluster never sees one.
+    if (config.idPin !== undefined && !this.#isPinChecked) {
+      this.#log(`${this.#loop.turn} ${pinSentence(config)}`, namedEvent("cluster_pinned"));
+    }
+    const notice = elsewhereNotice(options.node, this.#addresses, this.#replica.addressOf(options.node));
+    if (notice !== undefined) {
+      this.#log(
+        `${this.#loop.turn} ${sentenceOfNotice(notice, options.advise)}`,
+        namedEvent("address_mismatch"),
+      );
+    }
   }
 
   /** Begins to receive and to send. */
