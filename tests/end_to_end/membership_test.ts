@@ -209,7 +209,7 @@ testOnProcesses(
       assertEquals(await deregister(cluster, operator, 4), EXIT_IDENTITY);
       for (const id of [4, 5]) {
         const { code, output } = await restarted(cluster, id);
-        assertMatch(output, new RegExp(`removed.*drafty (client register|member add) ${id} `));
+        assertMatch(output, new RegExp(`removed.*drafty member add ${id} `));
         assertEquals(code, EXIT_IDENTITY);
         cluster.takeOut(id);
       }

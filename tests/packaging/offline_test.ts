@@ -44,7 +44,7 @@ testOnProcesses(
       await build(program);
       await Deno.writeTextFile(`${folder}/cluster.toml`, CONFIG);
       assertEquals(await run(program, "--version"), `drafty ${VERSION}\n`);
-      assertStringIncludes(await run(program, "help"), "--node");
+      assertStringIncludes(await run(program, "help"), "serve");
       assertMatch(await run("sh", "-c", SERVE, program), /^OK\ngreen\n$/);
       const isScript = await run("head", "-c2", program) === "#!";
       const canBlock = await run("sh", "-c", "env --block-signal=USR1 echo yes || true") === "yes\n";
