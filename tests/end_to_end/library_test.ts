@@ -11,6 +11,11 @@ import { makeNpmPackage } from "../../tools/npm_package.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { certified, CLUSTER, FOREIGN, HOME, serverOnly } from "../platform/deno/certificates.ts";
+import { redact } from "../node/redact.ts";
+import { goldenFile } from "../../tools/golden.ts";
+import expected from "./testdata/library.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
 
 const ROOT = new URL("../../", import.meta.url);
 const BUN = "bun@1.4.5";
@@ -136,7 +141,7 @@ for (const [runtime, [program = "", ...args], problem] of RUNTIMES) {
     });
     const nobody = await run(folder, program, ...args, "settings.js", "127.0.0.1:1"); // port 1 is nobody's
     assertEquals([nobody.code, nobody.out], [1, ""], nobody.err);
-    assertMatch(nobody.err, /^cannot reach the cluster after 5 s \(127\.0\.0\.1:1: connection refused\)/);
+    golden("unreachable", nobody.err);
   }, problem);
 }
 
@@ -163,11 +168,11 @@ for (const [runtime, [program = "", ...args], problem] of TLS_RUNTIMES) {
   testOnProcesses(`with TLS, a client in ${runtime} trusts the nodes of its cluster only`, async () => {
     const node = { cluster: CLUSTER, node: 1 };
     const servers = [
-      [await certified(node), /^trusted$/],
-      [await certified({ ...node, cluster: "away" }), /that of node 1 of cluster "away"/],
-      [await serverOnly({ cluster: CLUSTER, client: "web" }), /not that of a node/],
-      [await certified(node, { authority: FOREIGN }), /tls\.ca/],
-      [await certified(node, { fromDay: -5 }), /ended/],
+      [await certified(node), "trusted"],
+      [await certified({ ...node, cluster: "away" }), "wrong-cluster"],
+      [await serverOnly({ cluster: CLUSTER, client: "web" }), "client-certificate"],
+      [await certified(node, { authority: FOREIGN }), "untrusted-ca"],
+      [await certified(node, { fromDay: -5 }), "expired"],
     ] as const;
     const { folder } = await exampleProject();
     await Deno.writeTextFile(`${folder}/trusting.js`, TRUSTING);
@@ -178,7 +183,9 @@ for (const [runtime, [program = "", ...args], problem] of TLS_RUNTIMES) {
     for (const listener of listeners) listener.close();
     await Promise.all(serving);
     assertEquals([code, err], [0, ""]);
-    servers.forEach(([, said], at) => assertMatch(out.split("\n")[at] ?? "", said));
+    // Runtimes report different OpenSSL codes for the same certificate.
+    const lines = redact(out, { code: /\b[A-Z]+(_[A-Z]+)+\b/g }).split("\n");
+    servers.forEach(([, name], at) => golden(`tls-${name}`, lines[at] ?? ""));
   }, problem);
 }
 
@@ -301,7 +308,7 @@ testOnProcesses("Deno imports the source from another project, under --allow-net
     assertEquals(await settings("--allow-net"), { code: 0, out: "x is not set\n", err: "" });
     const forbidden = await settings();
     assertEquals([forbidden.code, forbidden.out], [1, ""]);
-    assertMatch(forbidden.err, /^this program may not connect to 127.*; run deno with --allow-net\n$/);
+    golden("permission-denied", redact(forbidden.err));
   });
 });
 
