@@ -95,7 +95,7 @@ for (const [name, what, Machine] of BROKEN) {
   Deno.test(`checkStateMachine() names the rule that a machine breaks which ${what}`, () => {
     const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), MachineCheckError);
     assertEquals([error.code, error.message.includes(`: ${error.rule}.`)], ["brokenMachine", true]);
-    golden(name, NONDETERMINISTIC.includes(name) ? error.rule : stripPaths(error.message));
+    golden(name, NONDETERMINISTIC.includes(name) ? error.rule : stripPaths(error.message).toWellFormed());
   });
 }
 
