@@ -32,7 +32,7 @@ function warnMissing(socket: Socket, internal: string, consequence: string): voi
   warned.add(internal);
   Reflect.get(globalThis, "process").emitWarning(
     `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use the version in drafty's README`,
-    { code: "DRAFTY_DENO_INTERNALS" },
+    { code: "WARN_DENO_INTERNALS" },
   );
 }
 

@@ -59,7 +59,7 @@ testOnProcesses("each missing socket internal causes one warning", async () => {
     setTlsReading(Object.assign(socket, { encrypted: true }), false);
     keepNetPermission(socket);
     await new Promise((resolve) => process.nextTick(resolve));
-    return codes.splice(0).filter((code) => code === "DRAFTY_DENO_INTERNALS").length;
+    return codes.splice(0).filter((code) => code === "WARN_DENO_INTERNALS").length;
   };
   try {
     assertEquals(await countWarnings(new Socket().destroy()), 0);
