@@ -11,6 +11,7 @@ import {
   type ClientResponseOf,
   type ConsoleResponse,
   MAX_COMMAND_BYTES,
+  MAX_PORT,
   MAX_QUESTION_BYTES,
   type Member,
   type MemberAddress,
@@ -21,27 +22,27 @@ import {
   type StatusResponse,
 } from "../../packraft/mod.ts";
 import { onAbort } from "./abort_listeners.ts";
-import { expected } from "./routing/response_types.ts";
-import { unlessAborted } from "./routing/call_limits.ts";
-import { Caller } from "./routing/caller.ts";
 import { OutcomeUnknownError } from "./errors.ts";
-import { eventPlatformOf } from "./transport/event_platform.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { interruptible } from "./interruptible.ts";
-import { checkAddress, isAt } from "./members.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
   checkedOptions,
+  checkHost,
   checkWhole,
   type ClientOptions,
   type QueryOptions,
   type StateMachineCallOptions,
 } from "./options.ts";
-import { type Page, PageQueue } from "./transport/page_queue.ts";
 import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
-import { type OptionSchema, validateOptions } from "./validation.ts";
+import { unlessAborted } from "./routing/call_limits.ts";
+import { Caller } from "./routing/caller.ts";
+import { expected } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
+import { eventPlatformOf } from "./transport/event_platform.ts";
+import { type Page, PageQueue } from "./transport/page_queue.ts";
+import { type OptionSchema, validateOptions } from "./validation.ts";
 
 /** A subscription ends when more news than this waits: its reader is too slow. */
 const MAX_WAITING_NEWS = 256;
@@ -404,4 +405,21 @@ function queryOf(
 ): ClientRequestOf<"QueryRequest"> {
   const bytes = checkedBytes("question", question, MAX_QUESTION_BYTES);
   return { type: "QueryRequest", question: bytes, mode, ...checkedMachine(options?.machine) };
+}
+
+// Validates and compares member addresses.
+
+function checkAddress({ host, peerPort, clientPort }: MemberAddress): void {
+  checkHost("host", host);
+  checkWhole("peerPort", peerPort, 1, MAX_PORT);
+  checkWhole("clientPort", clientPort, 1, MAX_PORT);
+}
+
+/** Whether a member has this address. */
+function isAt(
+  member: Member | undefined,
+  { host, peerPort, clientPort, endpoints = [] }: MemberAddress,
+): boolean {
+  return member?.host === host && member.peerPort === peerPort && member.clientPort === clientPort &&
+    JSON.stringify(member.endpoints ?? []) === JSON.stringify(endpoints);
 }

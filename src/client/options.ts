@@ -11,12 +11,20 @@ import {
   MAX_PORT,
   MAX_TOKEN_BYTES,
 } from "../../packraft/mod.ts";
-import { restrictToLoopback } from "./transport/cleartext.ts";
 import { RequestError } from "./errors.ts";
-import type { ClientPlatform, ServerAddress, TlsOptions } from "./transport/platform.ts";
+import {
+  type ClientPlatform,
+  nameOf,
+  type ServerAddress,
+  type TlsOptions,
+  withConnect,
+} from "./transport/platform.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
 import { type OptionSchema, validateOptions } from "./validation.ts";
+
+/** Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another host. */
+const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;
 
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
@@ -226,4 +234,28 @@ export function kindOf(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;
   const kind = Array.isArray(value) ? "array" : typeof value;
   return `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`;
+}
+
+/**
+ * Keeps tokens off unencrypted networks. The token is in a connection's first packet, so a node cannot prevent the leak.
+ *
+ * Returns a platform that connects only to loopback addresses. Throws immediately if any of `servers` is not one.
+ */
+function restrictToLoopback(
+  platform: ClientPlatform,
+  servers: readonly ServerAddress[],
+): ClientPlatform {
+  servers.forEach(requireLoopback);
+  return withConnect(platform, async (address, signal) => {
+    requireLoopback(address);
+    return await platform.connect(address, signal);
+  });
+}
+
+function requireLoopback(address: ServerAddress): void {
+  if (LOOPBACK.test(address.host)) return;
+  throw new RequestError(
+    `refusing to send the token to ${nameOf(address)} without mandatory TLS or the "insecure" option`,
+    "cleartextToken",
+  );
 }

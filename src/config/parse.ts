@@ -4,15 +4,29 @@
  * @module
  */
 import { MAX_NODE_ID } from "../../packraft/limits.ts";
+import { plainHostOf } from "./addresses/host_normalization.ts";
+import { isAnyAddress } from "./addresses/wildcard_address.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import type { Table } from "./fields.ts";
 import { limitsOf } from "./limits.ts";
-import { type Preset, PRESET_NAMES, PRESETS } from "./presets.ts";
-import { isAnyAddress } from "./addresses/wildcard_address.ts";
-import { plainHostOf } from "./addresses/host_normalization.ts";
 import { SETTINGS } from "./settings.ts";
 import { tomlRoot } from "./toml_root.ts";
+
+const PRESETS = {
+  /** These values were measured: `docs/internals/design/replication.md`. */
+  production: { heartbeatMs: 90, lingerMs: 3_000, hasConsole: false, logsMessages: false, isPolite: false },
+  /** Slow enough to read along: one heartbeat a second, and time to bet on the next leader. */
+  classroom: {
+    heartbeatMs: 1_000,
+    electionTimeoutMs: { min: 5_000, max: 10_000 },
+    lingerMs: 0,
+    hasConsole: true,
+    logsMessages: true,
+    isPolite: true,
+  },
+} as const satisfies Readonly<Record<string, Preset>>;
+const PRESET_NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 
 /** The greatest number of nodes. With each further node, a write has to wait for more of them. */
 export const MAX_NODES = 7;
@@ -221,3 +235,14 @@ function hostOf(table: Table, key: "host" | "listen"): string {
   }
   return host;
 }
+
+/** Groups of settings that belong together. A setting in the file overrides that of the preset. */
+type Preset =
+  & Pick<
+    ClusterConfig,
+    "heartbeatMs" | "lingerMs" | "hasConsole" | "logsMessages" | "isPolite"
+  >
+  & {
+    /** By default the timeouts follow from the heartbeat. */
+    readonly electionTimeoutMs?: ClusterConfig["electionTimeoutMs"];
+  };

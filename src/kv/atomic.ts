@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { compareBytes, isBetween } from "../../packraft/bytes/byte_order.ts";
 import {
   type Atomic,
   type AtomicResult,
@@ -20,12 +21,11 @@ import {
   versionstampOf,
 } from "../../packraft/mod.ts";
 import { digestOf } from "../state_machine/mod.ts";
-import { isBetween } from "../../packraft/bytes/byte_order.ts";
-import { KeyMap } from "./key_map.ts";
+import { type PairStore, type Part, partsOfPair } from "./engine/entry_store.ts";
+import { keyHash } from "./engine/key_index.ts";
+import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { endAfter, type Leases, type Moment } from "./expiry/leases.ts";
 import { calculated, type EncodedValue, type Refusal } from "./numbers.ts";
-import { ELAPSED, type EndSpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { type PairStore, type Part, partsOfPair } from "./engine/entry_store.ts";
 import type { KeyValueState } from "./state.ts";
 
 type Encoding = Mutation["encoding"];
@@ -230,4 +230,34 @@ function versionstamped(key: Uint8Array, version: number): Uint8Array {
   stamped.set(key);
   stamped.set(part, key.length);
   return stamped;
+}
+
+/**
+ * A map whose keys are bytes, for the keys of one command. To make a string of each took a seventh of a large atomic.
+ */
+export class KeyMap<Value> {
+  readonly #hashSeed: number;
+  /** A key has the first free slot from its hash on. */
+  readonly #slots = new Map<number, { readonly key: Uint8Array; readonly value: Value }>();
+
+  /** @param hashSeed a number that clients do not know */
+  constructor(hashSeed: number) {
+    this.#hashSeed = hashSeed;
+  }
+
+  get(key: Uint8Array): Value | undefined {
+    return this.#slots.get(this.#slotOf(key))?.value;
+  }
+
+  /** The key is not copied. */
+  set(key: Uint8Array, value: Value): void {
+    this.#slots.set(this.#slotOf(key), { key, value });
+  }
+
+  #slotOf(key: Uint8Array): number {
+    for (let slot = keyHash(this.#hashSeed, key, 0, key.length) | 0;; slot++) {
+      const known = this.#slots.get(slot);
+      if (known === undefined || compareBytes(known.key, key) === 0) return slot;
+    }
+  }
 }

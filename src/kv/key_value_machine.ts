@@ -12,19 +12,24 @@
 import {
   ATOMIC,
   type Atomic,
+  ATOMIC_RESULT,
+  type AtomicResult,
   ByteArena,
   ByteReader,
+  ByteWriter,
   KEY,
   KEY_VALUE_NAME,
   MAX_ADVANCED_VERSION,
   MAX_DELETED_PAIRS,
   MAX_LEASES,
+  type Numbered,
   PackraftError,
   type Pair,
   READ,
   type Schema,
   STORE_COMMANDS,
   STORE_QUESTIONS,
+  type StoreCommands,
   type TypeOf,
 } from "../../packraft/mod.ts";
 import {
@@ -38,20 +43,49 @@ import {
   type StateMachine,
   type Subscription,
 } from "../state_machine/mod.ts";
-import { AtomicPlan, failedChecks } from "./atomic.ts";
-import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
+import { AtomicPlan, failedChecks, hasMeaning } from "./atomic.ts";
 import { deletedKeyIn, isKey, isPair, NO_PUT } from "./command.ts";
-import { levelOfCommand } from "./command_levels.ts";
-import { endAfter, Lease, type Moment } from "./expiry/leases.ts";
-import { OldData } from "./engine/retained_data.ts";
-import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { type PairStore, partsOfPair } from "./engine/entry_store.ts";
 import { withPauses } from "./engine/live_entries.ts";
-import { answersToRead, answersToSpaces } from "./reads.ts";
-import { DONE, NOT_UNDERSTOOD, refused, resultOf } from "./results.ts";
+import { OldData } from "./engine/retained_data.ts";
 import { loadPages, pagesOf } from "./engine/state_pages.ts";
+import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
+import { endAfter, Lease, type Moment } from "./expiry/leases.ts";
+import type { Refusal } from "./numbers.ts";
+import { answersToRead, answersToSpaces } from "./reads.ts";
 import { KeyValueState } from "./state.ts";
+import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
+
+const NOTHING_TO_SAY: AtomicResult = {
+  status: "done",
+  failed: [],
+  refusal: "none",
+  mutation: 0,
+  deletedCount: 0,
+  hasMore: false,
+};
+/** Made once, because most commands end so. */
+const DONE = resultOf({});
+/** This version does not understand the command. Nothing was done. */
+const NOT_UNDERSTOOD = refused("notUnderstood");
+
+const FIRST_VERSION = 0;
+const UNKNOWN = Infinity;
+/** A new command does not compile without a line here. Values that mean nothing yet stay free for later versions. */
+const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[Name]) => number } = {
+  delete: () => FIRST_VERSION,
+  atomic: ({ mutations }) => mutations.every(hasMeaning) ? FIRST_VERSION : UNKNOWN,
+  grantLease: ({ ttlMs }) => ttlMs > 0 ? FIRST_VERSION : UNKNOWN,
+  renewLease: () => FIRST_VERSION,
+  endLease: () => FIRST_VERSION,
+  dropSpace: ({ space }) => space !== "" ? FIRST_VERSION : UNKNOWN,
+  deleteSome: () => FIRST_VERSION,
+  advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
+};
+const NAMES = new Map(
+  Object.entries(STORE_COMMANDS).map(([name, { number }]) => [number, name as keyof StoreCommands]),
+);
 
 /** The answer to a delete of a key that does not exist. A put answers nothing. */
 export const NOT_FOUND = Uint8Array.of(0);
@@ -313,3 +347,40 @@ function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
 }
 
 type DeleteSome = TypeOf<typeof STORE_COMMANDS.deleteSome.schema>;
+
+/**
+ * Which commands this version of the store understands, and which feature level each needs. A leader asks before it logs
+ * one. What this version would leave undone, a later one may carry out: on another node, or when it repeats the log.
+ *
+ * So a command is read to its last byte. A later version may bring a new kind of mutation, or a new field at the end.
+ *
+ * The feature level that a command needs; `Infinity` if this version does not understand all of it.
+ */
+export function levelOfCommand(command: Uint8Array): number {
+  if (command[0] !== NO_PUT) return isPair(command) ? FIRST_VERSION : UNKNOWN;
+  const name = NAMES.get(command[1] ?? -1);
+  try {
+    return name === undefined ? UNKNOWN : levelOfFields(name, new ByteReader(command, 2));
+  } catch (error) {
+    if (error instanceof PackraftError) return UNKNOWN;
+    throw error;
+  }
+}
+
+function levelOfFields<Name extends keyof StoreCommands>(name: Name, reader: ByteReader): number {
+  const commands: Numbered<StoreCommands> = STORE_COMMANDS;
+  const fields = commands[name].schema.read(reader);
+  return reader.remaining === 0 ? LEVELS[name](fields) : UNKNOWN;
+}
+
+// The results of commands, as the bytes that are kept for retries.
+
+function resultOf(result: Partial<AtomicResult>): Uint8Array {
+  const writer = new ByteWriter(16);
+  ATOMIC_RESULT.write(writer, { ...NOTHING_TO_SAY, ...result });
+  return writer.finish();
+}
+
+function refused(refusal: Refusal, mutation = 0): Uint8Array {
+  return resultOf({ status: "refused", refusal, mutation });
+}

@@ -3,7 +3,14 @@
  *
  * @module
  */
-import type { ByteWriter, ClientResponse } from "../../packraft/mod.ts";
+import {
+  ATOMIC,
+  ByteReader,
+  type ByteWriter,
+  type ClientResponse,
+  MAX_DELETED_PAIRS,
+  STORE_COMMANDS,
+} from "../../packraft/mod.ts";
 import {
   inPages,
   MAX_SHORT_ANSWER_BYTES,
@@ -14,10 +21,13 @@ import {
   type Read,
   type Seen,
 } from "../state_machine/mod.ts";
-import { writeDelete, writePut } from "./command.ts";
-import { weightOfCommand } from "./command_weights.ts";
-import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
+import { NO_PUT, writeDelete, writePut } from "./command.ts";
 import { partsOfPair } from "./engine/entry_store.ts";
+import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
+import { REMOVED_AT_ONCE } from "./state.ts";
+
+/** To read a longer atomic once more may cost more than to give it a batch of its own. */
+const MAX_WEIGHED_BYTES = 8 * 1024;
 
 const NO_VALUE = new Uint8Array();
 
@@ -73,5 +83,30 @@ export class KeyValueRequests implements OwnRequests {
         { type: "DataResponse", more, ...(moment ??= seen()), pairs: pairs.map(partsOfPair) }
       ),
     });
+  }
+}
+
+/**
+ * How much work a command may be, in puts. A batch is applied whole, so 200 deletes of a range in one would stop every
+ * node for half a second. A weight that is too high costs little: batches that are proposed together share their sync.
+ *
+ * @param command one that `levelOfCommand` has understood
+ */
+function weightOfCommand(command: Uint8Array): number {
+  if (command[0] !== NO_PUT) return 1;
+  switch (command[1]) {
+    case STORE_COMMANDS.deleteSome.number:
+    case STORE_COMMANDS.dropSpace.number: // it goes through all leases of the space
+      return MAX_DELETED_PAIRS;
+    case STORE_COMMANDS.endLease.number:
+      return REMOVED_AT_ONCE;
+    case STORE_COMMANDS.atomic.number: {
+      if (command.length > MAX_WEIGHED_BYTES) return MAX_DELETED_PAIRS;
+      const { checks, mutations } = ATOMIC.read(new ByteReader(command, 2));
+      const hasRange = mutations.some(({ kind }) => kind === "deleteRange");
+      return Math.max(1, checks.length, hasRange ? MAX_DELETED_PAIRS : mutations.length);
+    }
+    default:
+      return 1;
   }
 }

@@ -4,21 +4,39 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
 import {
   appendPacket,
   ByteWriter,
+  type ClientRequest,
+  type ClientRequestOf,
+  type ClientResponse,
+  crc32,
+  decodeMembership,
+  encodeLevelMarks,
   encodeMachineName,
+  encodeMembership,
   joinedHeaders,
   KEY_VALUE_NAME,
+  levelMarksIn,
+  MAX_LEVEL_MARKS,
+  type PeerEnvelope,
+  type PeerMessage,
 } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../auth/mod.ts";
-import { detailsOfEvent, type Log, Narrator, Sightings } from "../observability/console/mod.ts";
-import type { ReplicatedState } from "../state_machine/mod.ts";
-import type { NodeInside } from "../observability/metrics/mod.ts";
-import type { MemberAddress } from "../raft/mod.ts";
-import { Replica, type ReplicaEvent } from "../replica/mod.ts";
+import { ADDRESS_BOOK, isAnyAddress, isHeardAt } from "../config/addresses/mod.ts";
+import type { ClusterConfig } from "../config/mod.ts";
+import {
+  type ConsoleNode,
+  Consoles,
+  detailsOfEvent,
+  type Log,
+  Narrator,
+  Sightings,
+} from "../observability/console/mod.ts";
+import { namedEvent } from "../observability/log/log.ts";
 import { sentenceOfEvent } from "../observability/log/message_format.ts";
+import type { NodeInside } from "../observability/metrics/mod.ts";
+import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
   type Cluster,
   isSameCluster,
@@ -27,15 +45,20 @@ import {
   strangerMemoryMs,
   Strangers,
 } from "../replica/foreign_nodes.ts";
+import {
+  type HostFacts,
+  notFromHere,
+  Replica,
+  type ReplicaEvent,
+  type ReplicaOptions,
+} from "../replica/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { DataDirectory } from "../storage/data_directory.ts";
+import type { DurableStorage } from "../storage/durable_storage.ts";
+import { describeDamage } from "../storage/errors.ts";
 import { type ClientAsker, ClientListener } from "./clients/client_listener.ts";
-import { ConsoleDoor } from "./clients/console_gateway.ts";
-import { TroubleLog } from "./throttled_log.ts";
-import { LevelNames } from "./peers/level_names.ts";
-import { LuidSource } from "./luids.ts";
-import { memorySharesOf } from "./net/memory_pools.ts";
-import { openDirectory, requireOwnMembers, storeOf } from "./lifecycle/bootstrap.ts";
-import { insideOf } from "./introspection.ts";
+import type { MakeReplica, NodeParts } from "./dependencies.ts";
+import { beginningOf, openDirectory, requireOwnMembers, storeOf } from "./lifecycle/bootstrap.ts";
 import {
   amongOthersThanPinned,
   hopeless,
@@ -44,27 +67,57 @@ import {
   runsElsewhere,
   withAnotherMachine,
 } from "./lifecycle/fatal_errors.ts";
-import { NodeEnding } from "./lifecycle/shutdown.ts";
-import type { BareNodeOptions } from "./node_options.ts";
-import type { MakeReplica, NodeParts } from "./dependencies.ts";
 import {
   elsewhereNotice,
   type NodeAddresses,
   notAMember,
   sentenceOfNotice,
 } from "./lifecycle/node_addresses.ts";
-import { OwnAddress } from "./peers/advertised_address.ts";
+import { NodeEnding } from "./lifecycle/shutdown.ts";
+import { TurnLoop } from "./loop/event_loop.ts";
+import { TurnClock } from "./loop/loop_clock.ts";
+import { TurnWatch } from "./loop/stall_detector.ts";
+import { LuidSource } from "./luids.ts";
+import { isFromHere } from "./net/addresses.ts";
+import { peerProblemOf } from "./net/certificate_policy.ts";
+import { memorySharesOf } from "./net/memory_pools.ts";
+import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
 import { PeerLinks, sentenceOfLoss } from "./peers/peer_links.ts";
 import { PeerListener } from "./peers/peer_listener.ts";
-import type { Platform, Ports } from "./platform.ts";
-import { peerProblemOf } from "./net/certificate_policy.ts";
-import { OTHER_DIGEST, pinSentence, recoverySentences } from "./lifecycle/recovery_messages.ts";
-import { namedEvent } from "../observability/log/log.ts";
-import { repeatedKindOf } from "./repeated_events.ts";
-import { MAX_QUEUED_BYTES_PER_PEER, replicaOptions } from "./lifecycle/replica_options.ts";
-import { TurnClock } from "./loop/loop_clock.ts";
-import { TurnLoop } from "./loop/event_loop.ts";
-import { TurnWatch } from "./loop/stall_detector.ts";
+import type { Platform, Ports, Timers } from "./platform.ts";
+import { TroubleLog } from "./throttled_log.ts";
+
+const MAX_PENDING_REQUESTS = 65_536;
+/**
+ * One batch is on its way while the next one is put together. More would make batches smaller, and syncs and messages
+ * more frequent.
+ */
+const MAX_UNCOMMITTED_BATCHES = 2;
+const MAX_APPEND_BYTES = 1024 * 1024;
+/**
+ * How much of the log stays beside a snapshot, so that a follower that was away for a moment needs no
+ * snapshot.
+ */
+const KEPT_LOG_BYTES = 8 * 1024 * 1024;
+/**
+ * How much of the applied log stays in memory. Followers that lack older entries get them from the disk. With 2 MiB,
+ * entries lived long enough to count as old, and V8 searched the whole heap twice a second to free them.
+ */
+const LOADED_LOG_BYTES = 256 * 1024;
+const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
+const MAX_INFLIGHT_APPENDS = 32;
+const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
+/**
+ * A whole window of appends fits, with heartbeats beside it. A smaller queue would drop appends while a follower
+ * catches up.
+ */
+const MAX_QUEUED_BYTES_PER_PEER = MAX_INFLIGHT_BYTES + 4 * MAX_APPEND_BYTES;
+/** The clock of each life starts at a random time up to this, so that times of two lives are never compared. */
+const MAX_CLOCK_ORIGIN = 2 ** 48;
+
+const OTHER_DIGEST =
+  "has restored its snapshot, and its state machine has another digest than it had then: " +
+  "unless this build computes the digest in a new way, capture() has left out a part of the state";
 
 /** How long connecting to a peer may take, and how long a peer may take nothing of a write. */
 const STALL_MS = 1_000;
@@ -450,5 +503,237 @@ export class Node {
     const error = pinnedToAnother(this.#options, own);
     if (this.#isStarted) this.#ending.failSoon(error);
     else throw error;
+  }
+}
+
+/**
+ * Lets clients reach the console of a node through its client port. Only clients on this machine can, and only if the
+ * operator allows it at the start: the console shows what clients write, and can make a leader step down.
+ */
+class ConsoleDoor {
+  readonly #consoles: Consoles<object>;
+
+  constructor(node: ConsoleNode) {
+    this.#consoles = new Consoles(node);
+  }
+
+  /** Carries out a typed line within a turn. The returned function gives the answer; call it when the turn is over. */
+  handle({ client }: ClientAsker, { line }: ClientRequestOf<"ConsoleRequest">): () => ClientResponse {
+    return isFromHere(client.stream) ? this.#consoles.run(client, line) : notFromHere;
+  }
+}
+
+interface InsideParts {
+  readonly replica: NodeInside["replica"];
+  readonly narrator: Narrator;
+  readonly directory: Pick<DurableStorage, "logBytes">;
+  readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
+  readonly watch: Pick<TurnWatch, "longCount">;
+  readonly peerListener: Pick<PeerListener, "counts" | "memory">;
+  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "refusals">;
+}
+
+/** A node as its console and its metrics see it. */
+function insideOf(
+  config: ClusterConfig,
+  timers: Pick<Timers, "now">,
+  hostFacts: () => HostFacts,
+  { replica, narrator, directory, links, watch, peerListener, clientListener }: InsideParts,
+): NodeInside {
+  return {
+    replica,
+    narrator,
+    config,
+    clusterId: config.clusterId,
+    now: () => timers.now(),
+    uptimeMs: () => hostFacts().uptimeMs,
+    links: () => links.reports(),
+    lostMessageCount: () => links.lostMessageCount,
+    refusalsAtDoor: clientListener.refusals,
+    connectionCounts: () => ({ clients: clientListener.counts.open, peers: peerListener.counts.open }),
+    doors: () => ({ client: clientListener.counts, peer: peerListener.counts }),
+    logBytes: () => directory.logBytes,
+    longTurnCount: () => watch.longCount,
+    memory: () => [...clientListener.memory, ...peerListener.memory],
+  };
+}
+
+// Describes the data directory of a node in the log when the node starts.
+
+/** For a directory that belongs to no cluster yet. */
+function pinSentence({ idPin, source }: ClusterConfig): string {
+  return `belongs to no cluster yet, and serves only the one with uid ${idPin} (expected_uid of ${source}); ` +
+    "a new cluster draws another uid, so it can begin only without expected_uid";
+}
+
+/** Returns the messages to log, by event name. */
+function recoverySentences({ recovered, report }: DataDirectory): Record<string, string> {
+  const { hardState, base, entries, snapshot, recall } = recovered;
+  const { cutBytes, tear, damage, copied, missingSegment } = report;
+  const lastIndex = lastIndexAfter(base, entries);
+  const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
+  const log = entries.length === 0 ? "an empty log" : `a log of entries ${base.index + 1} to ${lastIndex}`;
+  const sentences: Record<string, string> = {
+    log_loaded: `has ${log}${from}, is in term ${hardState.currentTerm}`,
+  };
+  if (cutBytes > 0) {
+    sentences.torn_tail_truncated = `has cut a torn tail of ${cutBytes} B after entry ${lastIndex}: ${tear}`;
+  }
+  if (damage !== undefined) {
+    sentences.disk_damaged = `finds its disk damaged: ${describeDamage(damage)}; ` +
+      "it takes no part until it has found out from the others what it may have promised";
+  } else if (missingSegment !== undefined) {
+    sentences.segment_missing =
+      `lacks its last segment, ${missingSegment}: it asks the others what it may have promised`;
+  } else if (hardState.doubt?.kind === "putBack") {
+    sentences.disk_rolled_back =
+      "was put back, as a leader has told it: it asks the others what it may have promised";
+  } else if (recall === "lost") {
+    sentences.disk_untrusted =
+      "does not trust its disk, as it was told: it asks the others what it may have promised";
+  }
+  if (copied !== undefined && recall === "copied") {
+    sentences.files_restored =
+      `finds its files copied or put back: ${copied}; it asks the others whether it has promised more since`;
+  }
+  return sentences;
+}
+
+/** The options that a real node gives its replica: its limits, and values from the configuration. */
+function replicaOptions(
+  options: NodeOptions,
+  storage: DurableStorage,
+  store: ReplicatedState,
+  platform: Pick<Platform, "random" | "randomBytes">,
+  hostFacts: () => HostFacts,
+): ReplicaOptions {
+  const { config, node, isNewCluster = false } = options;
+  return {
+    raft: {
+      id: node,
+      configuration: beginningOf(options),
+      codec: { encode: encodeMembership, decode: decodeMembership },
+      addresses: ADDRESS_BOOK,
+      heartbeatMs: config.heartbeatMs,
+      electionTimeoutMs: config.electionTimeoutMs,
+      maxAppendBytes: MAX_APPEND_BYTES,
+      keptLogBytes: KEPT_LOG_BYTES,
+      loadedLogBytes: LOADED_LOG_BYTES,
+      maxInflightAppends: MAX_INFLIGHT_APPENDS,
+      maxInflightBytes: MAX_INFLIGHT_BYTES,
+      clockOrigin: 1 + Math.floor(platform.random() * MAX_CLOCK_ORIGIN),
+      random: () => platform.random(),
+      drawClusterUid: () => platform.randomBytes(16).toHex(),
+      isNewCluster,
+    },
+    clusterId: config.clusterId,
+    storage,
+    store,
+    maxPendingRequests: MAX_PENDING_REQUESTS,
+    maxUncommittedBatches: MAX_UNCOMMITTED_BATCHES,
+    snapshotAfterBytes: config.snapshotAfterBytes,
+    snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
+    hostFacts,
+  };
+}
+
+type SaidAddress = Pick<PeerEnvelope, "host" | "peerPort" | "addressIndex">;
+
+/** Finds the address for a node that hears what `isHeardAt` says, in the configurations of its log. */
+type ClaimAddress = (
+  isHeardAt: (address: MemberAddress) => boolean,
+) => { readonly address: MemberAddress; readonly index: number } | undefined;
+
+/** The address that a node gives for itself in each message, so that the others find it after it has moved. */
+class OwnAddress {
+  readonly #foundAt: MemberAddress;
+  readonly #isHeardAt: (address: MemberAddress) => boolean;
+  readonly #claim: ClaimAddress;
+  /** The last answer, and the host from which it was made: it hardly ever changes. */
+  #last: SaidAddress & { readonly of: string } | undefined;
+
+  constructor({ listensAt, foundAt = listensAt }: NodeAddresses, claim: ClaimAddress) {
+    // A node that listens on all interfaces is reachable wherever the others look for it. Any other is where the file
+    // says.
+    const ears = isAnyAddress(listensAt.host) ? listensAt : foundAt;
+    this.#foundAt = foundAt;
+    this.#isHeardAt = (address) => isHeardAt(address, ears);
+    this.#claim = claim;
+  }
+
+  /** The address to say now: from a configuration, or where the node listens. */
+  get said(): SaidAddress {
+    const claimed = this.#claim(this.#isHeardAt);
+    const { host, peerPort } = claimed?.address ?? this.#foundAt;
+    const addressIndex = claimed?.index ?? 0;
+    const last = this.#last;
+    if (last?.of === host && last.peerPort === peerPort && last.addressIndex === addressIndex) return last;
+    this.#last = { of: host, host: isAnyAddress(host) ? "" : host, peerPort, addressIndex };
+    return this.#last;
+  }
+}
+
+/**
+ * Notices a peer that has other names for its feature levels.
+ *
+ * Nodes tell each other how many levels they know, and a leader logs its own names when all know as many. Each node with
+ * other names would then end, even a majority. So each envelope has checksums of the names, and a level with another name
+ * counts as one that the peer does not know.
+ */
+export class LevelNames {
+  /** For each envelope of this node. */
+  readonly header: Uint8Array;
+  /** For each level, the checksum of all names up to it. */
+  readonly #marks: number[] = [];
+
+  constructor(names: readonly string[]) {
+    const encoder = new TextEncoder();
+    for (const name of names) this.#marks.push(crc32(encoder.encode(`${name}\0`), this.#marks.at(-1)));
+    this.header = encodeLevelMarks(this.#marks);
+  }
+
+  /**
+   * The envelope, with the level that its sender can be counted on for. The levels in the log always count: a node with
+   * other names for those has to get that entry, so that it ends and says why.
+   */
+  checked(envelope: PeerEnvelope, loggedLevel: number): PeerEnvelope {
+    const { level, headers } = envelope;
+    const shared = Math.min(level, this.#marks.length);
+    if (shared <= loggedLevel || headers === undefined) return envelope;
+    const marks = levelMarksIn(headers, Math.min(level, MAX_LEVEL_MARKS));
+    const markOf = (one: number) => marks?.at(one - level - 1);
+    // It has none for this level if it is far ahead.
+    if (markOf(shared) === undefined) return envelope;
+    let agreed = shared;
+    while (agreed > loggedLevel && markOf(agreed) !== this.#marks[agreed - 1]) agreed--;
+    return agreed === shared ? envelope : { ...envelope, level: agreed };
+  }
+}
+
+/**
+ * Names the events that others can cause again and again: a node that does not hear its leader asks for votes four
+ * times a second. The log shows such an event once and then counts it.
+ *
+ * The kind by which equal events are counted; undefined for an event that the log always shows.
+ */
+export function repeatedKindOf(event: ReplicaEvent): string | undefined {
+  switch (event.kind) {
+    case "ignored":
+      return `${event.type}: ${event.reason.replace(/\d+/g, "N")}`;
+    case "voteRefused":
+      return `${event.preVote ? "pre-vote" : "vote"} of ${event.to}: ${event.reason}`;
+    case "entriesRejected":
+      return `entries of ${event.from}: ${event.reason}`;
+    case "snapshotRefused":
+      return `snapshot of ${event.from}`;
+    case "clockJump":
+      return `clock jump ${event.direction}`;
+    case "logUnreadable":
+    case "snapshotUnreadable":
+    case "snapshotFailed":
+    case "transferFailed":
+      return event.kind;
+    default:
+      return undefined;
   }
 }

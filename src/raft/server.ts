@@ -14,8 +14,6 @@
  *
  * @module
  */
-import { formatRoleReason } from "./role_reasons.ts";
-import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
 import {
   handlePreVoteRequest,
   handlePreVoteResponse,
@@ -24,17 +22,20 @@ import {
   isLeaderAlive,
   maybeStartElection,
   maybeWaitForLeader,
+  mayStand,
+  standForElection,
 } from "./election.ts";
-import { lastIndexOf } from "./log/entry_span.ts";
-import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
-import { handleLifeNotice, whyOfAnotherLife } from "./rejoin/incarnations.ts";
 import { InvariantChecker } from "./integrity/assertions.ts";
 import { malformationOf } from "./integrity/malformed.ts";
 import { absurdityOf } from "./integrity/range_checks.ts";
-import { dueMsOf } from "./role.ts";
-import { handleChangeMembers } from "./membership/membership.ts";
-import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";
+import { lastIndexOf } from "./log/entry_span.ts";
 import { memberOf } from "./membership/configurations.ts";
+import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
+import { handleChangeMembers } from "./membership/membership.ts";
+import type { RaftOptions } from "./options.ts";
+import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";
+import { maybeDoubtVouching } from "./rejoin/bootstrap.ts";
+import { handleLifeNotice, whyOfAnotherLife } from "./rejoin/incarnations.ts";
 import {
   askAgain,
   handleRejoinRequest,
@@ -64,9 +65,10 @@ import {
   resendChunks,
   wantedAfter,
 } from "./replication/snapshots.ts";
-import { handleNewState } from "./role_requests.ts";
-import { isKnown, isWished, whyStrange } from "./membership/senders.ts";
+import { dueMsOf } from "./role.ts";
+import { formatRoleReason } from "./role_reasons.ts";
 import { ServerState } from "./state.ts";
+import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
 import { timeStampOf } from "./time/timestamps.ts";
 import {
   flushTransfer,
@@ -75,10 +77,7 @@ import {
   handleTransfer,
   maybeEndTransfer,
 } from "./transfer.ts";
-import { maybeDoubtVouching } from "./rejoin/bootstrap.ts";
-import type { RaftOptions } from "./options.ts";
 import { becomeFollower } from "./transitions.ts";
-import { type RaftView, viewOf } from "./view.ts";
 import type {
   Configuration,
   Input,
@@ -89,7 +88,11 @@ import type {
   Recovered,
   Speaker,
   TimeStamp,
+  WishedRole,
 } from "./types.ts";
+import { type RaftView, viewOf } from "./view.ts";
+
+const REASON = "a person wishes it";
 
 /** By default so many entries are handed out at once. A server must still hear its leader while it applies a million. */
 export const MAX_COMMITTED = 512;
@@ -438,4 +441,71 @@ export class RaftServer {
         return; // taken before the term is looked at
     }
   }
+}
+
+// Which senders a server listens to: members, and others as long as they disturb nobody.
+
+/**
+ * Why this server does not take a message from a sender that is no member as far as it knows. The sender may be a
+ * leader that joined without this server's knowledge, so it is believed. But not while another leader is alive: nodes
+ * that do not belong to a cluster must not disturb it while it works. The handlers judge the requests of candidates.
+ */
+function whyStrange(state: ServerState, from: NodeId, message: PeerMessage): string | undefined {
+  const isVote = message.type === "PreVoteRequest" || message.type === "RequestVoteRequest";
+  if (isVote || isKnown(state, from) || !isLeaderAlive(state)) return undefined;
+  return "it is no member, and a leader is alive";
+}
+
+/** Whether `node` is a member, was one lately, is being told that it has left, or leads a server that never knew it. */
+function isKnown(state: ServerState, node: NodeId): boolean {
+  const { configurations, role } = state;
+  return configurations.addressOf(node) !== undefined ||
+    (role.name === "leader" && role.progress.has(node)) ||
+    (role.name === "follower" && role.leader === node);
+}
+
+/** Whether a candidate stands because the leader asked it to. */
+function isWished(
+  state: ServerState,
+  from: NodeId,
+  { isTransfer }: { readonly isTransfer: boolean },
+): boolean {
+  return isTransfer && isKnown(state, from);
+}
+
+/**
+ * What a person can ask of a server's role: to try things out, or to see an election happen.
+ *
+ * These wishes give nobody a new power. A server that is to lead asks the leader, or asks the others for their votes,
+ * as always. A server that is to stand does what it does when its election timer rings, and is refused while a leader
+ * is alive. A leader that is to follow does what a leader does that has lost its majority. So the wishes can come at
+ * any time and as often as people like.
+ */
+function handleNewState(state: ServerState, role: WishedRole): void {
+  const reason = refusalOf(state, role);
+  if (reason !== undefined) return state.outbox.tell({ kind: "wishRefused", role, reason });
+  const { role: present } = state;
+  const hasLeader = present.name === "follower" && present.leader !== 0;
+  if (role === "leader" && hasLeader) {
+    state.outbox.send({
+      to: present.leader,
+      message: { type: "LeadershipRequest", term: state.currentTerm },
+    });
+    return state.outbox.tell({ kind: "asksToLead", leader: present.leader });
+  }
+  // A leader gives up its place first: a server cannot stand while it leads.
+  if (present.name === "leader" || role === "follower") becomeFollower(state, state.currentTerm, 0, REASON);
+  if (role !== "follower") standForElection(state, REASON);
+}
+
+/** Why a server keeps the role that it has. */
+function refusalOf(state: ServerState, role: WishedRole): string | undefined {
+  const { name } = state.role;
+  if (name === "rejoining") return "it does not remember all that it promised, and takes no part yet";
+  if (name === role && name === "leader") return "it leads already";
+  if (name === role && name === "follower") return "it follows already";
+  if (role === "follower" || mayStand(state)) return undefined;
+  return state.isVoter
+    ? "it may not stand for election: it lacks entries that it once had, its life has ended, or there is no next term"
+    : "only voters stand for election, and it is none";
 }

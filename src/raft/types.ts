@@ -128,7 +128,7 @@ export interface Proposal {
   readonly data: Uint8Array;
 }
 
-/** The roles that a person can wish for (`role_requests.ts`). */
+/** The roles that a person can wish for (`server.ts`). */
 export type WishedRole = "follower" | "candidate" | "leader";
 
 /** What a node says of itself with each message. */

@@ -21,34 +21,42 @@ import {
   type Entry,
   type PeerMessage,
 } from "../../packraft/mod.ts";
-import type { ReplicatedState } from "../state_machine/mod.ts";
 import {
   type ChunkToStore,
+  type Configuration,
   type LogPosition,
   type MemberAddress,
+  memberOf,
   type NodeId,
+  type Outgoing,
+  preferKeptUp,
+  type RaftEvent,
   RaftServer,
   type RaftView,
   type Ready,
   type Speaker,
   type WishedRole,
+  withAddresses,
 } from "../raft/mod.ts";
-import type { EntriesRead } from "../storage/durable_storage.ts";
+import { OutdatedProgramError, type ReplicatedState } from "../state_machine/mod.ts";
+import type { DurableStorage, EntriesRead } from "../storage/durable_storage.ts";
 import { ApplyPace } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
-import { requireSoundState } from "./fatal_events.ts";
-import { configurationToStartWith, requireSameBeginning } from "./initial_members.ts";
+import { DivergedError, MembersError } from "./errors.ts";
+import { TimePassing } from "./expiry_ticker.ts";
+import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
+import type { WaitingRequest } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
 import { NO_HOST, shuttingDown } from "./requests/responses.ts";
-import { SnapshotReceiving, SnapshotSending } from "./snapshots/snapshot_transfer.ts";
 import { SnapshotWork } from "./snapshots/snapshot_scheduler.ts";
-import { Succession } from "./step_down.ts";
-import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
-import { TimePassing } from "./expiry_ticker.ts";
-import { wholeMessageOf } from "./unloaded_entries.ts";
-import type { WaitingRequest } from "./requests/pending_writes.ts";
+import { SnapshotReceiving, SnapshotSending } from "./snapshots/snapshot_transfer.ts";
+
+/** A shortage that passes is not worth an election. */
+const FIRST_AFTER_MS = 1_000;
+/** All disks may be full: then the attempts become rare. */
+const LONGEST_PAUSE_MS = 60_000;
 
 /**
  * A replica. An `Asker` is whoever has asked for something, in the form that the node knows. The replica hands it back
@@ -468,4 +476,103 @@ function hasCommittedEntries(ready: Ready): boolean {
 
 function hasSnapshotChunks(ready: Ready): boolean {
   return ready.chunksToStore.length > 0;
+}
+
+/**
+ * The events of the server after which a replica must not go on.
+ *
+ * Call it before anything is sent or answered: nobody may see an unsound state.
+ */
+function requireSoundState(events: readonly RaftEvent[], self: NodeId, programName: string): void {
+  for (const event of events) {
+    if (event.kind === "diverged" && event.node === self) throw new DivergedError(event);
+    if (event.kind === "disputed" || event.kind === "contradicted") throw new DivergedError(event);
+    if (event.kind === "outdatedProgram") throw new OutdatedProgramError(programName, event.neededVersion);
+  }
+}
+
+// The members with which a replica starts, from its configuration file or from its snapshot.
+
+/**
+ * The members where the log begins: as the snapshot has them, unless newer ones are known. A cluster whose members have
+ * never changed has them from its configuration file.
+ */
+function configurationToStartWith(given: Configuration, store: ReplicatedState): Configuration {
+  const stored = store.configuration;
+  if (stored === undefined || stored.members.length === 0) {
+    store.begin(given);
+    return given;
+  }
+  if (given.index > stored.index) return given;
+  requireSameBeginning(stored, given);
+  return stored.index > 0 ? withAddresses(stored, given) : given;
+}
+
+/** If two nodes began with different members, there could be two majorities that share no node. */
+function requireSameBeginning(stored: Configuration, given: Configuration): void {
+  if (stored.index > 0 || given.index > 0) return;
+  const ids = ({ members }: Configuration) => members.map(({ id }) => id);
+  if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
+}
+
+/**
+ * When a leader whose disk is full lets another server lead: it can only refuse writes, and another may take them. A
+ * server whose disk is full too cannot win, because it cannot write down its vote.
+ */
+class Succession {
+  #dueMs: number | undefined;
+  #pauseMs = FIRST_AFTER_MS;
+  #attempts = 0;
+
+  /**
+   * The server to try, if the next attempt is due. Call it often, with the present facts. While there is room, the
+   * attempts start over; while another server leads, none is due.
+   */
+  next(isFull: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
+    if (!isFull) this.#pauseMs = FIRST_AFTER_MS;
+    if (!isFull || !raft.isLeader) this.#dueMs = undefined;
+    else this.#dueMs ??= nowMs + this.#pauseMs;
+    if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
+    this.#pauseMs = Math.min(this.#pauseMs * 2, LONGEST_PAUSE_MS);
+    this.#dueMs = nowMs + this.#pauseMs;
+    return successorIn(raft.view(), this.#attempts++);
+  }
+}
+
+/** The voters that answer a leader take turns, because they may have no room either. */
+function successorIn(view: RaftView, attempt: number): NodeId | undefined {
+  const sinceMs = view.nowMs - view.electionTimeoutMs;
+  const heard = [...view.progress ?? []].filter(([node, { heardMs }]) =>
+    memberOf(view.configuration, node)?.role === "voter" && heardMs >= sinceMs
+  );
+  const able = preferKeptUp(heard, sinceMs);
+  return able[attempt % able.length]?.[0];
+}
+
+/**
+ * Gets entries from the disk that the server no longer has in memory (`src/raft/log/entry_list.ts`).
+ *
+ * That can fail: a snapshot has removed their segment, or the disk has damaged them. Nothing is lost then, because
+ * unloaded entries are applied. The message is dropped, as the network may drop any, and the follower gets a snapshot.
+ *
+ * A message with all its entries in it, or undefined if they cannot be read.
+ *
+ * @param needsSnapshot called if there is no snapshot yet that could be sent in the place of the entries
+ */
+function wholeMessageOf(
+  { message, unloadedUpTo: upTo }: Outgoing,
+  raft: RaftServer,
+  storage: DurableStorage,
+  needsSnapshot: (upTo: number, reason: string) => void,
+): PeerMessage | undefined {
+  if (upTo === undefined || message.type !== "AppendEntriesRequest") return message;
+  const { log, snapshot } = raft.view();
+  const read = storage.readEntries(message.prevLogIndex, upTo);
+  // A snapshot makes entries durable that still wait for room. The disk may have those that they have replaced.
+  if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
+    return { ...message, entries: read.entries };
+  }
+  raft.step({ kind: "entriesUnreadable", upTo });
+  if ("problem" in read && message.prevLogIndex >= snapshot.index) needsSnapshot(upTo, read.problem);
+  return undefined;
 }

@@ -4,6 +4,11 @@
  *
  * @module
  */
+import type { AccessPolicy } from "../auth/mod.ts";
+import { nameOf } from "../client/mod.ts";
+import { type ClusterConfig, ConfigError } from "../config/mod.ts";
+import type { ClusterAdviser } from "../diagnostics/explain/advice.ts";
+import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/server.ts";
 import {
   type BareNode,
   directoryErrorOf,
@@ -14,16 +19,13 @@ import {
   requireOptions,
   type RunningNode,
 } from "../node/mod.ts";
-import { followedAccess, lineLog, requireDenoVersion, untestedDenoWarning } from "../platform/deno/mod.ts";
-import { startNode as startBareNode } from "./start.ts";
-import { nameOf } from "../client/mod.ts";
-import type { ClusterAdviser } from "../diagnostics/explain/advice.ts";
-import type { AccessPolicy } from "../auth/mod.ts";
-import type { ClusterConfig } from "../config/mod.ts";
 import { textOfFamilies } from "../observability/metrics/mod.ts";
-import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/server.ts";
+import { followedAccess, lineLog, requireDenoVersion, untestedDenoWarning } from "../platform/deno/mod.ts";
 import { type JoiningClient, type JoinOptions, membersToJoin } from "./join.ts";
-import { withOwnMachine } from "./state_machine_guard.ts";
+import { startNode as startBareNode } from "./start.ts";
+
+/** The node of each machine that is in use. */
+const users = new WeakMap<object, number>();
 
 type MemberAddress = RunningNode["address"];
 
@@ -213,5 +215,32 @@ class ServingNode implements RunningNode {
     await this.#door.close();
     await this.#node.stop();
     await this.ended;
+  }
+}
+
+/**
+ * Keeps two nodes of one program from sharing a state machine. Each would apply every command to it, and since they
+ * would have one state, they might never find it different.
+ *
+ * Starts a node, and holds its machine until it has ended.
+ */
+async function withOwnMachine(
+  { machine, node }: NodeOptions,
+  start: () => Promise<RunningNode>,
+): Promise<RunningNode> {
+  if (machine === undefined) return await start();
+  const user = users.get(machine);
+  if (user !== undefined) {
+    const problem = `machine is the object that node ${user} uses already; give each node a new one`;
+    throw new ConfigError("startNode", problem, { field: "machine" });
+  }
+  users.set(machine, node);
+  try {
+    const running = await start();
+    void running.ended.then(() => users.delete(machine));
+    return running;
+  } catch (error) {
+    users.delete(machine);
+    throw error;
   }
 }

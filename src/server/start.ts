@@ -4,7 +4,19 @@
  * @module
  */
 import { offerNativeCrc32 } from "../../packraft/mod.ts";
-import { lineLog } from "../platform/deno/line_log.ts";
+import type { ClusterConfig } from "../config/mod.ts";
+import { LocalPort } from "../node/clients/local_port.ts";
+import { knownAddresses, type NodeAddresses } from "../node/lifecycle/node_addresses.ts";
+import type { Log } from "../node/mod.ts";
+import { isLoopback } from "../node/net/addresses.ts";
+import { Node } from "../node/node.ts";
+import type {
+  BareNode,
+  BareNodeOptions,
+  NodeCertificate,
+  NodeEnd,
+  NodeOptions,
+} from "../node/node_options.ts";
 import {
   familiesOf,
   familiesOfTraffic,
@@ -16,23 +28,11 @@ import {
   paceReportsOf,
   TracedReplica,
 } from "../observability/metrics/mod.ts";
-import type { Log } from "../node/mod.ts";
-import { Node } from "../node/node.ts";
-import { LocalPort } from "../node/clients/local_port.ts";
-import type {
-  BareNode,
-  BareNodeOptions,
-  NodeCertificate,
-  NodeEnd,
-  NodeOptions,
-} from "../node/node_options.ts";
-import type { MemberAddress } from "../raft/mod.ts";
-import { knownAddresses, type NodeAddresses } from "../node/lifecycle/node_addresses.ts";
-import { holderOf } from "../platform/deno/fs/deno_file_system.ts";
 import { DenoPlatform } from "../platform/deno/deno_platform.ts";
 import { denoTracer } from "../platform/deno/deno_tracer.ts";
-import { insecurityOf, requireProtection } from "./exposure.ts";
+import { holderOf } from "../platform/deno/fs/deno_file_system.ts";
 import { hostFactsOf, machineBytes } from "../platform/deno/host_info.ts";
+import { lineLog } from "../platform/deno/line_log.ts";
 import { systemLookup } from "../platform/deno/net/host_names.ts";
 import {
   closePorts,
@@ -41,6 +41,7 @@ import {
   openPorts,
   PortInUseError,
 } from "../platform/deno/net/listen.ts";
+import type { MemberAddress } from "../raft/mod.ts";
 
 /**
  * Starts a node on this machine: recovers its log, then listens.
@@ -182,4 +183,38 @@ async function openKnownPorts(
       "alreadyRuns",
     );
   }
+}
+
+type Protection = Pick<ClusterConfig, "isInsecure" | "tls" | "tokensFile">;
+
+/** "without TLS and without tokens": what a cluster does without; undefined if it has both. */
+function missingIn({ tls, tokensFile }: Protection): string | undefined {
+  const missing = [
+    // Whoever may do without TLS will.
+    ...(tls === undefined || tls.optional ? ["without TLS"] : []),
+    ...(tokensFile === undefined ? ["without tokens"] : []),
+  ];
+  return missing.length === 0 ? undefined : missing.join(" and ");
+}
+
+// Who can reach a node, and what stands between them and its data. On loopback only this machine does. Anywhere else a
+// node wants TLS and tokens, unless its operator says that he knows better.
+
+/** @throws {ListenError} if others could reach the node at these addresses, and nothing would stop them */
+function requireProtection(addresses: readonly string[], protection: Protection): void {
+  const exposed = addresses.find((address) => !isLoopback(address));
+  const missing = missingIn(protection);
+  if (exposed === undefined || missing === undefined || protection.isInsecure) return;
+  throw new ListenError(
+    `the node would listen at ${exposed}, where other machines may reach it, ${missing}: they could read and change ` +
+      "everything",
+    "exposed",
+  );
+}
+
+/** What people should know about a node that is insecure on purpose; undefined for any other. */
+function insecurityOf(protection: Protection): string | undefined {
+  const missing = missingIn(protection);
+  if (!protection.isInsecure || missing === undefined) return undefined;
+  return `insecure on purpose, ${missing}; whoever reaches the ports can read and change everything`;
 }

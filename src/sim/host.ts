@@ -4,29 +4,51 @@
  * @module
  */
 import { encodePacket } from "../../packraft/mod.ts";
+import { defaultClusterConfig } from "../config/mod.ts";
 import { Store } from "../kv/mod.ts";
-import { Node } from "../node/node.ts";
-import type { NodeEnd } from "../node/node_options.ts";
 import type { MakeReplica } from "../node/dependencies.ts";
+import { Node } from "../node/node.ts";
+import type { NodeEnd, NodeOptions } from "../node/node_options.ts";
+import type { Proof } from "../node/platform.ts";
 import { type DiskOperation, SimDisk } from "../platform/virtual/disk.ts";
 import type { LocalClock } from "../platform/virtual/local_clock.ts";
 import { Process } from "../platform/virtual/process.ts";
 import type { Random } from "../platform/virtual/random.ts";
 import { Stream } from "../platform/virtual/stream.ts";
-import type { Configuration, NodeId, RaftView, WishedRole } from "../raft/mod.ts";
+import {
+  type Configuration,
+  lastIndexAfter,
+  type NodeId,
+  RAFT_RULES,
+  type RaftView,
+  type Recovered,
+  type WishedRole,
+} from "../raft/mod.ts";
 import { DivergedError, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
 import { NO_HOST } from "../replica/requests/responses.ts";
 import { DataDirectory } from "../storage/data_directory.ts";
 import { StorageError } from "../storage/errors.ts";
+import { FileSystemError } from "../storage/file_system.ts";
 import { addressAt, beginDirectory, beginningOf, firstPort, openDirectory } from "./bootstrap.ts";
-import { DiskTrouble, PowerCut } from "./faults/disk_fault_plan.ts";
-import type { MachineCondition, MachineWorld } from "./host_world.ts";
-import type { MutantHooks } from "./mutant.ts";
-import { nodeOptions, proofOf, replicaOptions } from "./node_options.ts";
-import { sentenceOfStart } from "./report/startup_message.ts";
-import { crashOf, Violation } from "./checkers/violation.ts";
 import { WatchedReplica } from "./checkers/instrumented_replica.ts";
 import { WatchedStorage } from "./checkers/instrumented_storage.ts";
+import { crashOf, Violation } from "./checkers/violation.ts";
+import type { MachineCondition, MachineWorld } from "./host_world.ts";
+import type { Mutant, MutantHooks } from "./mutant.ts";
+import type { Settings } from "./settings.ts";
+
+const LOSSES = {
+  whole: "",
+  lost: "; its disk is damaged",
+  new: "; its disk is empty",
+  copied: "; its files were copied or put back",
+} as const;
+
+const DEFAULTS = defaultClusterConfig();
+const MAX_PENDING_REQUESTS = 1_000;
+/** Longer than any run: the clocks of two lives never show the same time. */
+const CLOCKS_APART_MS = 2 ** 40;
+const CLUSTER = "sim";
 
 /** Where a machine's directory is, on its own disk. */
 export const DATA_PATH = "/data";
@@ -391,4 +413,144 @@ export class Machine {
     this.#clock.set(localMs, rate);
     this.#process?.clockWasSet(beforeMs);
   }
+}
+
+/**
+ * What is wrong with a machine's disk: what is to happen at its next operations (each comes once, when its turn has
+ * come), how slow it is, and whether there is room.
+ *
+ * Power was cut in the middle of a disk operation.
+ */
+class PowerCut extends Error {}
+
+class DiskTrouble {
+  /** The next operation of this kind fails. */
+  failNext: "sync" | "append" | undefined;
+  /** The operation of this number from now fails, whatever it is; 0 for none. */
+  failAfter = 0;
+  /** Power is cut at the operation of this number from now; 0 for never. */
+  cutAfter = 0;
+
+  readonly #disk: SimDisk;
+
+  constructor(disk: SimDisk) {
+    this.#disk = disk;
+  }
+
+  /** Syncs take up to `upToMs` from now on. */
+  stall(upToMs: number): void {
+    this.#disk.faults.stall = upToMs > 0 ? 0.3 : 0;
+    this.#disk.faults.stallUpToMs = upToMs;
+  }
+
+  /** No more bytes fit, or as many as ever. */
+  fill(isFull: boolean): void {
+    this.#disk.capacityBytes = isFull ? 0 : Infinity;
+  }
+
+  /** All is well from now on. */
+  end(): void {
+    Object.assign(this.#disk.faults, {
+      stall: 0,
+      shortWrite: 0,
+      syncError: 0,
+      appendError: 0,
+      renameError: 0,
+    });
+    this.fill(false);
+    this.failNext = undefined;
+    this.failAfter = 0;
+    this.cutAfter = 0;
+  }
+
+  /** Call this before each operation. It throws the error that is to happen instead. */
+  before(operation: DiskOperation, path: string): void {
+    const isItsTurn = operation === this.failNext || (this.failAfter > 0 && --this.failAfter === 0);
+    if (operation === this.failNext) this.failNext = undefined;
+    if (isItsTurn) throw new FileSystemError("io", operation, path, "simulated I/O error");
+    if (this.cutAfter > 0 && --this.cutAfter === 0) throw new PowerCut();
+  }
+}
+
+// What a simulated node is told: the settings of the run in the place of a configuration file, and of limits that a short
+// run would never meet.
+
+/** What the certificate of a node proves to the nodes of the cluster; undefined without TLS. */
+function proofOf(
+  node: NodeId,
+  { settings, isForeign = false }: Pick<MachineWorld, "settings" | "isForeign">,
+): Proof | undefined {
+  if (!settings.hasTls) return undefined;
+  return isForeign
+    ? { name: undefined, problem: "its certificate is not from an authority that is trusted here" }
+    : { name: { cluster: CLUSTER, node }, problem: "" };
+}
+
+function nodeOptions(
+  node: NodeId,
+  { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls }: Settings,
+  members: Configuration,
+  flags: Pick<NodeOptions, "isNewCluster" | "isRejoining">,
+): NodeOptions {
+  return {
+    config: {
+      ...DEFAULTS,
+      clusterId: CLUSTER,
+      // Optional, because simulated clients have no TLS. Nodes always use it then.
+      tls: hasTls ? { ca: "", optional: true } : undefined,
+      heartbeatMs,
+      electionTimeoutMs,
+      lingerMs,
+      hasConsole: true,
+      segmentBytes,
+      snapshotAfterBytes,
+    },
+    node,
+    dataDirectory: "/data",
+    members,
+    ...flags,
+  };
+}
+
+/**
+ * The options of a real node, except that some sizes are small, so that runs meet their edges. `life` counts the
+ * processes.
+ */
+function replicaOptions(
+  options: ReplicaOptions,
+  settings: Settings,
+  mutant: Mutant | undefined,
+  life: number,
+): ReplicaOptions {
+  return {
+    ...options,
+    raft: {
+      ...options.raft,
+      maxAppendBytes: settings.maxAppendBytes,
+      keptLogBytes: settings.keptLogBytes,
+      loadedLogBytes: settings.loadedLogBytes,
+      maxInflightAppends: settings.maxInflightAppends,
+      maxInflightBytes: settings.maxAppendBytes * 4,
+      clockOrigin: mutant?.clocksBeginAlike ? 1 : life * CLOCKS_APART_MS,
+      ...(mutant?.rules === undefined ? {} : { rules: { ...RAFT_RULES, ...mutant.rules } }),
+    },
+    maxPendingRequests: MAX_PENDING_REQUESTS,
+    maxCommandsAtOnce: settings.maxCommandsAtOnce,
+    snapshotChunkBytes: settings.snapshotChunkBytes,
+  };
+}
+
+/**
+ * What a simulated node starts with, as a sentence.
+ *
+ * To be put after "node 1 ".
+ */
+function sentenceOfStart(recovered: Recovered, cutBytes: number): string {
+  const { hardState: { currentTerm, votedFor }, base, entries, snapshot, recall } = recovered;
+  const last = lastIndexAfter(base, entries);
+  const log = entries.length === 0 ? "no entries" : `entries ${base.index + 1} to ${last}`;
+  const from = snapshot.index === 0 ? "" : ` and a snapshot up to entry ${snapshot.index}`;
+  const vote = votedFor === 0 ? "" : `, its vote given to node ${votedFor}`;
+  const cut = cutBytes > 0 ? `, after cutting a torn tail of ${cutBytes} B` : "";
+  return `starts with ${log}${from} in term ${currentTerm}${vote}${cut}${LOSSES[recall]}`;
 }

@@ -5,44 +5,43 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
-import type { Configuration, NodeId } from "../raft/mod.ts";
-import { type ReplicaEvent } from "../replica/mod.ts";
 import {
   sentenceOfEvent,
   sentenceOfPeerMessage,
   sentenceOfRequest,
   sentenceOfResponse,
 } from "../observability/log/message_format.ts";
+import { SimDisk } from "../platform/virtual/disk.ts";
+import { EventQueue } from "../platform/virtual/event_queue.ts";
+import { LocalClock } from "../platform/virtual/local_clock.ts";
+import { CALM_NETWORK, type End, Network } from "../platform/virtual/network.ts";
+import { Process } from "../platform/virtual/process.ts";
+import { Random } from "../platform/virtual/random.ts";
+import { Streams } from "../platform/virtual/streams.ts";
+import { WallClock } from "../platform/virtual/wall_clock.ts";
+import type { Configuration, NodeId } from "../raft/mod.ts";
+import { type ReplicaEvent } from "../replica/mod.ts";
+import { addressAt, beginningOf } from "./bootstrap.ts";
+import { writtenAt } from "./checkers/acknowledged_writes.ts";
+import { Checker } from "./checkers/checker.ts";
+import { Soundness, type SoundnessWorld } from "./checkers/disk_integrity.ts";
+import { Violation } from "./checkers/violation.ts";
 import { type Fault, sentenceOfFault } from "./faults/actions.ts";
 import { Ambush } from "./faults/ambush.ts";
-import { writtenAt } from "./checkers/acknowledged_writes.ts";
-import { addressAt, beginningOf } from "./bootstrap.ts";
-import { flipBit, type FlipTarget } from "./faults/bit_flips.ts";
-import { Checker } from "./checkers/checker.ts";
-import { type ClientConfiguration, type ClientWorld, SimClient } from "./workload/client.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./faults/directories.ts";
-import { EventQueue } from "../platform/virtual/event_queue.ts";
 import { canLose, loseFiles } from "./faults/file_losses.ts";
-import { Hearing } from "./workload/watch_connection.ts";
-import { HistoryRecorder } from "./linearizability/history.ts";
-import { Machine } from "./host.ts";
-import type { MachineWorld } from "./host_world.ts";
 import { isMembershipFault, Membership, type MembershipWorld } from "./faults/membership.ts";
-import type { Mutant } from "./mutant.ts";
-import { CALM_NETWORK, type End, Network } from "../platform/virtual/network.ts";
-import { SimDisk } from "../platform/virtual/disk.ts";
-import { LocalClock } from "../platform/virtual/local_clock.ts";
-import { Process } from "../platform/virtual/process.ts";
-import { Streams } from "../platform/virtual/streams.ts";
 import { Operator } from "./faults/operator.ts";
-import { Random } from "../platform/virtual/random.ts";
-import { packetsIn, Questions } from "./workload/raw_client.ts";
-import type { Settings } from "./settings.ts";
-import { Soundness, type SoundnessWorld } from "./checkers/disk_integrity.ts";
-import { StoreClient } from "./workload/store_client.ts";
+import { DATA_PATH, Machine } from "./host.ts";
+import type { MachineWorld } from "./host_world.ts";
+import { HistoryRecorder } from "./linearizability/history.ts";
+import type { Mutant } from "./mutant.ts";
 import { KIND_OF_EVENT, kindOfRequest, Trace } from "./report/trace.ts";
-import { Violation } from "./checkers/violation.ts";
-import { WallClock } from "../platform/virtual/wall_clock.ts";
+import type { Settings } from "./settings.ts";
+import { type ClientConfiguration, type ClientWorld, SimClient } from "./workload/client.ts";
+import { packetsIn, Questions } from "./workload/raw_client.ts";
+import { StoreClient } from "./workload/store_client.ts";
+import { Hearing } from "./workload/watch_connection.ts";
 
 export interface WorldOptions {
   readonly seed: number;
@@ -452,4 +451,24 @@ export class World implements MachineWorld, ClientWorld, MembershipWorld, Soundn
     this.trace.say(this.queue.nowMs, () => `node ${node} ${sentenceOfEvent(event)}`, kind, { event });
     this.#ambush.onEvent(node, event);
   }
+}
+
+/** Where a bit is flipped in the newest segment of the log, or in the snapshot. */
+interface FlipTarget {
+  readonly kind: "log" | "snapshot";
+  readonly offsetOf: (durableBytes: number) => number;
+}
+
+/**
+ * Damage to the files of a simulated node: one bit is flipped.
+ *
+ * Flips a durable bit: at the target, or anywhere. Returns false if there is none.
+ */
+function flipBit(disk: SimDisk, random: Random, target?: FlipTarget): boolean {
+  const paths = disk.paths().filter((name) => name.startsWith(`${DATA_PATH}/`) && name.endsWith(".pack"));
+  if (target === undefined) return paths.length > 0 && disk.flipRandomBit(random.pick(paths)) !== undefined;
+  const path = paths.findLast((name) => name.startsWith(`${DATA_PATH}/${target.kind}-`));
+  if (path === undefined) throw new RangeError(`there is no ${target.kind} to damage`);
+  disk.flipBit(path, target.offsetOf(disk.durableBytes(path)?.length ?? 0));
+  return true;
 }

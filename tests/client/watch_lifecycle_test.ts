@@ -2,8 +2,8 @@
 import { Readable } from "node:stream";
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Client, connect, openKv, ProtocolError, TimeoutError } from "../../src/client/mod.ts";
-import { Reconnector } from "../../src/client/store/reconnector.ts";
-import { WriteBarriers } from "../../src/client/session/write_barriers.ts";
+import { Reconnector } from "../../src/client/store/watch.ts";
+import { WriteBarriers } from "../../src/client/session/writes.ts";
 import { questionOf } from "../kv/store_commands.ts";
 import { testOnLoopback, until } from "../node/loopback.ts";
 import { errorResponse } from "./fake_server.ts";

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { keyHash } from "../../src/kv/engine/key_index.ts";
-import { KeyMap } from "../../src/kv/key_map.ts";
+import { KeyMap } from "../../src/kv/atomic.ts";
 import { bytes } from "./commands.ts";
 
 function collidingKeys(): [Uint8Array, Uint8Array] {

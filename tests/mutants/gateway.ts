@@ -28,14 +28,14 @@ export default [
   },
   {
     name: "reads of different databases are merged",
-    file: "src/http/kv_connect/coalesced_reads.ts",
+    file: "src/http/kv_connect/cluster_store.ts",
     find: "isFull || space !== one.read.space",
     replace: "isFull",
     test,
   },
   {
     name: "merged reads all get the first result",
-    file: "src/http/kv_connect/coalesced_reads.ts",
+    file: "src/http/kv_connect/cluster_store.ts",
     find: "at += read",
     replace: "at + read",
     test,

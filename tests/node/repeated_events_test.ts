@@ -1,5 +1,5 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { repeatedKindOf } from "../../src/node/repeated_events.ts";
+import { repeatedKindOf } from "../../src/node/node.ts";
 
 Deno.test("repeatedKindOf() takes refusals of one node for the same reason for one kind, whatever the term", () => {
   const refusal = { kind: "voteRefused", to: 3, term: 7, preVote: true, reason: "leaderAlive" } as const;

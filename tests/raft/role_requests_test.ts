@@ -1,4 +1,4 @@
-/** What a person can have a server do about its role (src/raft/role_requests.ts). */
+/** What a person can have a server do about its role (src/raft/server.ts). */
 import { assertEquals } from "@std/assert";
 import type { WishedRole } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";

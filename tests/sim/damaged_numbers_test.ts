@@ -1,7 +1,7 @@
 /** Damaged numbers in the messages of a cluster at work (src/sim/scenarios/numbers.ts), on more seeds than other scenarios. */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
-import { withDamagedNumber } from "../../src/sim/faults/damaged_message.ts";
+import { withDamagedNumber } from "../../src/sim/scenarios/numbers.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import { runScenario, scenarioNamed } from "../../src/sim/scenarios/mod.ts";
 import { slowTest } from "../../tools/slow_test.ts";

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertThrows } from "@std/assert";
-import { copyDirectory, putBack, saveDirectory } from "../../src/sim/faults/disk_copies.ts";
+import { copyDirectory, putBack, saveDirectory } from "../../src/sim/faults/directories.ts";
 import { crc32 } from "../../packraft/bytes/crc32.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";

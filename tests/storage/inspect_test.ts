@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { copyDirectory } from "../../src/sim/faults/disk_copies.ts";
+import { copyDirectory } from "../../src/sim/faults/directories.ts";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import { DataDirectoryError, IdentityError } from "../../src/storage/errors.ts";

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { putBack, saveDirectory } from "../../src/sim/faults/disk_copies.ts";
+import { putBack, saveDirectory } from "../../src/sim/faults/directories.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { appendAndSync, Crash, entry, makeDisk, open, persist } from "./log_fixture.ts";

@@ -10,15 +10,15 @@ import {
   CLIENT_ID_BYTES,
   type ClientRequestOf,
   type ClientResponse,
+  Fifo,
   type MachineField,
 } from "../../../packraft/mod.ts";
-import { expected } from "../routing/response_types.ts";
+import { SessionLostError } from "../errors.ts";
 import type { CallLimits } from "../routing/call_limits.ts";
 import type { Caller } from "../routing/caller.ts";
-import { SessionLostError } from "../errors.ts";
-import type { EventPlatform } from "../transport/event_platform.ts";
+import { expected } from "../routing/response_types.ts";
 import type { CallUser } from "../routing/retrying_call.ts";
-import { WriteBarriers } from "./write_barriers.ts";
+import type { EventPlatform } from "../transport/event_platform.ts";
 import type { LineClock } from "./write_queue.ts";
 import { type SessionWrite, type WriteSession, WriteWindow } from "./write_window.ts";
 
@@ -202,5 +202,43 @@ export class Write<Result> implements SessionWrite, CallUser {
     // No node can have done this write, so it is sent again under the new id: a client that was idle notices nothing.
     this.#isBegunAnew = true;
     this.send(this.#subject, this.#value);
+  }
+}
+
+interface Barrier {
+  released: boolean;
+  readonly sends: Set<() => void>;
+}
+
+/**
+ * Orders a client's writes after the reads that determine where its new watches start. Sending the read first is not
+ * enough: a linearizable read may include a concurrent write, and the watch would then skip that write.
+ *
+ * A write waits only for the barriers that precede it, so a steady stream of new watches cannot starve it.
+ */
+export class WriteBarriers {
+  readonly #barriers = new Fifo<Barrier>();
+
+  get isBlocking(): boolean {
+    return this.#barriers.length > 0;
+  }
+
+  /** Adds a barrier and returns the idempotent function that releases it. */
+  add(): () => void {
+    const barrier: Barrier = { released: false, sends: new Set() };
+    this.#barriers.push(barrier);
+    return () => {
+      barrier.released = true;
+      while (this.#barriers.first?.released) {
+        for (const send of this.#barriers.first.sends) send();
+        this.#barriers.shift();
+      }
+    };
+  }
+
+  /** Calls `send` once all current barriers are released. Requires `isBlocking`. Returns a function that cancels it. */
+  defer(send: () => void): () => void {
+    const sends = this.#barriers.last?.sends.add(send);
+    return () => sends?.delete(send);
   }
 }

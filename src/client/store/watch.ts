@@ -14,9 +14,13 @@ import {
   SlowConsumerError,
 } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
 import type { StoreCalls } from "./calls.ts";
 import { Entry } from "./entry.ts";
-import { backOff, Reconnector } from "./reconnector.ts";
+import { pause } from "./pause.ts";
+
+const FIRST_BACKOFF_MS = 20;
+const MAX_BACKOFF_MS = 1_000;
 
 /**
  * The entry that a write produced, and the kind of change. The value is empty unless `kind` is "set". All events of one
@@ -401,4 +405,67 @@ export function afterVersionOf(after: string | undefined): number {
   // To a node, 0 means "from now on". The first entry of a log changes no pair, so 1 is before all changes too.
   if (/^[0-9a-f]{16}0000$/.test(after)) return Math.max(1, versionOf(after));
   throw new RequestError(`after is ${JSON.stringify(after)}; give a version: 20 hex digits`);
+}
+
+/** How a connection attempt ended. A rejection by a working node counts as "responded". */
+type AttemptResult = "responded" | "unavailable" | "cancelled";
+
+/** Waits with exponential backoff and jitter. */
+function backOff(platform: ClientPlatform, failures: number, signal?: AbortSignal): Promise<void> {
+  const maxMs = Math.min(FIRST_BACKOFF_MS * 2 ** failures, MAX_BACKOFF_MS);
+  return pause(platform, maxMs * (0.5 + platform.random() / 2), signal);
+}
+
+/**
+ * Lets the watches of one client share their connection attempts. One watch probes the cluster while the others wait.
+ * When a node responds they all subscribe; otherwise the next watch probes, with exponential backoff.
+ */
+export class Reconnector {
+  readonly #platform: ClientPlatform;
+  readonly #waiters = new Set<(isProbe: boolean) => void>();
+  #isProbing = false;
+  #failures = 0;
+
+  constructor(platform: ClientPlatform) {
+    this.#platform = platform;
+  }
+
+  /**
+   * Waits until the caller may subscribe, or its signal is aborted. The caller must report the result to the returned
+   * function; only the first report counts.
+   */
+  async acquire(signal?: AbortSignal): Promise<(result: AttemptResult) => void> {
+    if (signal?.aborted || (this.#isProbing && !await this.#wait(signal))) return () => {};
+    this.#isProbing = true;
+    if (this.#failures > 0) await backOff(this.#platform, this.#failures, signal);
+    let isReported = false;
+    return (result) => {
+      if (!isReported) this.#finishProbe(result);
+      isReported = true;
+    };
+  }
+
+  /** Resolves to whether the caller makes the next probe. */
+  #wait(signal?: AbortSignal): Promise<boolean> {
+    return new Promise((resolve) => {
+      const wake = (isProbe: boolean) => {
+        this.#waiters.delete(wake);
+        removeListener();
+        resolve(isProbe);
+      };
+      const removeListener = onAbort(signal, () => wake(false));
+      this.#waiters.add(wake);
+    });
+  }
+
+  #finishProbe(result: AttemptResult): void {
+    if (result === "unavailable") this.#failures++;
+    if (result === "responded") {
+      this.#failures = 0;
+      for (const wake of this.#waiters) wake(false);
+    }
+    const [next] = this.#waiters;
+    this.#isProbing = next !== undefined;
+    next?.(true);
+  }
 }

@@ -18,15 +18,19 @@ import {
   type Packet,
   PacketReader,
 } from "../../../packraft/mod.ts";
-import type { Attempt } from "../routing/retry_policy.ts";
 import { ClientError, reasonOf } from "../errors.ts";
-import { Greeting, HELLO_ID, type MeantCluster } from "./handshake.ts";
+import type { Attempt } from "../routing/retry_policy.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
+import { Greeting, HELLO_ID, type MeantCluster } from "./handshake.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
-import { RequestTable } from "./request_table.ts";
-import { numberOfId, TransactionIds } from "./transaction_ids.ts";
-import { withdraw } from "./cancellation.ts";
+
+const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
+const RADIX = DIGITS.length;
+const [ZERO, NINE, A] = ["0".charCodeAt(0), "9".charCodeAt(0), "a".charCodeAt(0)];
+
+const FIRST_PLACES = 16;
+const MAX_PLACES = 1_024;
 
 /**
  * The size of the first read buffer; a read that fills it doubles it, up to the maximum. Many connections carry only
@@ -447,3 +451,119 @@ const WITHOUT_BYTES: ReadonlySet<ClientResponse["type"]> = new Set([
   "RedirectResponse",
   "ErrorResponse",
 ]);
+
+/**
+ * Takes requests out of the bytes that wait for a socket. Their callers are told that nothing was done, so they must not
+ * leave when the connection opens after all, or when the present write ends.
+ */
+function withdraw(requests: readonly { readonly transactionId: string }[], unsent: ByteWriter): void {
+  if (requests.length === 0) return;
+  const ids = new Set(requests.map(({ transactionId }) => transactionId));
+  const reader = new PacketReader({ families: ["request"] });
+  reader.push(unsent.take());
+  for (let packet = reader.next(); packet?.family === "request"; packet = reader.next()) {
+    // Nobody repeats an UnsubscribeRequest, and it is right however late it comes.
+    const isKept = !ids.has(packet.envelope.transactionId) || packet.message.type === "UnsubscribeRequest";
+    if (isKept) appendPacket(unsent, packet);
+  }
+}
+
+interface Numbered {
+  readonly number: number;
+}
+
+/**
+ * The requests of a connection that wait for answers, by their numbers. The numbers count up, and answers come in about
+ * the same order. So a request has a place in a ring: to find it there takes a tenth of the time of a look-up in a map.
+ */
+export class RequestTable<Request extends Numbered> {
+  #ring: (Request | undefined)[] = new Array(FIRST_PLACES).fill(undefined);
+  /** Those that still waited when another request needed their place, such as watches. */
+  readonly #late = new Map<number, Request>();
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Adds a request with a number that is greater than all before. */
+  add(request: Request): void {
+    let place = request.number % this.#ring.length;
+    if (this.#ring[place] !== undefined && this.#ring.length < MAX_PLACES) {
+      this.#grow();
+      place = request.number % this.#ring.length;
+    }
+    const earlier = this.#ring[place];
+    if (earlier !== undefined) this.#late.set(earlier.number, earlier);
+    this.#ring[place] = request;
+    this.#size++;
+  }
+
+  get(number: number): Request | undefined {
+    const request = this.#ring[number % this.#ring.length];
+    return request?.number === number ? request : this.#late.get(number);
+  }
+
+  delete({ number }: Request): void {
+    const place = number % this.#ring.length;
+    if (this.#ring[place]?.number === number) this.#ring[place] = undefined;
+    else if (!this.#late.delete(number)) return;
+    this.#size--;
+  }
+
+  clear(): void {
+    this.#ring.fill(undefined);
+    this.#late.clear();
+    this.#size = 0;
+  }
+
+  /** Whether this holds for all that wait. */
+  every(holds: (request: Request) => boolean): boolean {
+    return this.#ring.every((request) => request === undefined || holds(request)) &&
+      [...this.#late.values()].every(holds);
+  }
+
+  /** All that wait now, the oldest first. */
+  all(): Request[] {
+    const inRing = this.#ring.filter((request) => request !== undefined);
+    return [...this.#late.values(), ...inRing].sort((a, b) => a.number - b.number);
+  }
+
+  #grow(): void {
+    const requests = this.#ring;
+    this.#ring = new Array(4 * requests.length).fill(undefined);
+    for (const request of requests) {
+      if (request !== undefined) this.#ring[request.number % this.#ring.length] = request;
+    }
+  }
+}
+
+/**
+ * The numbers of requests as the text that stands in their envelopes: in base 36. `toString` and `parseInt` give the same,
+ * but for this base each leaves the compiled code for a call into the engine.
+ *
+ * Gives ids to numbers that count up: all digits but the last are mostly those of the one before.
+ */
+export class TransactionIds {
+  #upper = 0;
+  #upperDigits = "";
+
+  idOf(number: number): string {
+    const upper = Math.floor(number / RADIX);
+    if (upper !== this.#upper) {
+      this.#upper = upper;
+      this.#upperDigits = upper.toString(RADIX);
+    }
+    return this.#upperDigits + DIGITS.charAt(number % RADIX);
+  }
+}
+
+/** The number of an id. Of other text it may be any: compare the id of what it leads to. */
+export function numberOfId(id: string): number {
+  let number = 0;
+  for (let i = 0; i < id.length; i++) {
+    const unit = id.charCodeAt(i);
+    number = number * RADIX + (unit <= NINE ? unit - ZERO : unit - A + 10);
+  }
+  return number;
+}

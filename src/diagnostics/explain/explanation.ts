@@ -13,11 +13,10 @@ import type { ClusterReports, NodeReport } from "./cluster_reports.ts";
 import { ClusterView, shownMissing } from "./cluster_view.ts";
 import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
-import { explainMixed } from "./mixed_explanation.ts";
-import { capital, duration, listOf, nodeList, reasonText } from "./phrases.ts";
 import { explainReads, explainWrites } from "./pending_explanation.ts";
-import { obstacleSentence } from "./write_blocks.ts";
+import { capital, duration, forCount, listOf, nodeList, reasonText } from "./phrases.ts";
 import { isRejection, remedyOf } from "./unreachable_reason.ts";
+import { obstacleSentence } from "./write_blocks.ts";
 
 /** Explains who leads and why, or why nobody does; what waits, and for what; and which nodes are behind. */
 export function explainCluster(cluster: ClusterReports, advise?: ClusterAdviser): string[] {
@@ -161,4 +160,31 @@ function explainMissing(view: ClusterView, node: number): string[] {
 function ofLeader(view: ClusterView, leader: NodeReport, report: NodeReport | undefined): string[] {
   const follower = leader.followers.find(({ id }) => id === report?.node);
   return [leads(leader), ...follower === undefined ? [] : [explainFollower(view, leader, follower)]];
+}
+
+/**
+ * Explains nodes that belong to different clusters. Their terms and members cannot be compared, so all other sentences
+ * about them would be wrong, and so would their advice.
+ *
+ * Nothing if all nodes that know the uid of their cluster have the same.
+ */
+function explainMixed(reports: readonly NodeReport[]): string[] {
+  // When a cluster begins, each leader draws a uid until one is committed.
+  const certain = reports.filter(({ isConfigurationCommitted }) => isConfigurationCommitted);
+  const clusters = Map.groupBy(certain, ({ configuration }) => configuration.clusterUid);
+  clusters.delete("");
+  if (clusters.size < 2) return [];
+  return [
+    `the nodes that answer belong to ${clusters.size} different clusters, which refuse each other`,
+    ...[...clusters].map(([uid, own]) => explainOne(uid, own)),
+    "an address or a data directory is in the wrong place: correct the addresses, or stop the nodes of the cluster " +
+    "that you do not mean; keep all directories, since each cluster may have writes of its own",
+  ];
+}
+
+function explainOne(uid: string, reports: readonly NodeReport[]): string {
+  const [leader] = reports.filter(({ role }) => role === "leader").toSorted((a, b) => b.term - a.term);
+  const leading = leader === undefined ? "" : `, where node ${leader.node} leads term ${leader.term}`;
+  const verb = forCount(reports.length, "belongs", "belong");
+  return `${nodeList(reports.map(({ node }) => node))} ${verb} to the cluster with the uid ${uid}${leading}`;
 }

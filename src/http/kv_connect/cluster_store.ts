@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type Atomic, MAX_RANGES, type Read } from "../../../packraft/mod.ts";
+import { type Atomic, MAX_RANGES, type Range, type Read, type StoredPair } from "../../../packraft/mod.ts";
 import {
   ClientError,
   type ClientPlatform,
@@ -19,12 +19,16 @@ import {
 } from "../../client/mod.ts";
 import { StoreCalls } from "../../client/store/calls.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
 import { Refusal } from "../mod.ts";
-import { Gathering } from "./batcher.ts";
-import { JoinedReads } from "./coalesced_reads.ts";
 import { badRequest } from "./rejections.ts";
 import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
+
+/** After a batch of this many requests, the next one begins at least a millisecond later. */
+const MANY = 4;
+const SHORTEST_MS = 1;
+/** Nobody waits longer than this for the answers of others: their nodes may have no majority. */
+const LONGEST_MS = 20;
 
 /**
  * How many entries the node is asked for at once, by short reads and by lists. An entry can have 67 KB. With more, the
@@ -187,4 +191,129 @@ function failureOf(error: unknown): unknown {
   if (error instanceof ForbiddenError) return new Refusal("forbidden", error.message);
   if (error.mayHaveTakenEffect) return new UnknownOutcomeError(error.message);
   return error instanceof RequestError ? badRequest(error.message) : new NotDoneError(error.message);
+}
+
+/** Requests that began together. */
+interface Batch {
+  /** Whether the next batch may begin: this one has an answer, and its shortest time is over. */
+  isAnswered: boolean;
+  isLongEnough: boolean;
+}
+
+/**
+ * Lets requests gather while others are under way. The nodes exchange messages, and for a write sync their disks, once
+ * for all requests that come together. But the requests of an HTTP connection come one by one.
+ */
+export class Gathering {
+  readonly #after: (delayMs: number, run: () => void) => unknown;
+  #waiting: ((batch: Batch) => void)[] = [];
+  #last: Batch = { isAnswered: true, isLongEnough: true };
+  /** Whether a timer will end the batch that is the last one then. */
+  #isTimed = false;
+
+  /** @param after calls a function once after some milliseconds */
+  constructor(after: (delayMs: number, run: () => void) => unknown) {
+    this.#after = after;
+  }
+
+  /** Runs a request: at once if no other is under way, else together with those that come meanwhile. */
+  async run<Result>(request: () => Promise<Result>): Promise<Result> {
+    const batch = await new Promise<Batch>((begin) => {
+      if (this.#waiting.push(begin) === 1) queueMicrotask(() => this.#beginSoon());
+    });
+    try {
+      return await request();
+    } finally {
+      // One answer is enough: usually the others come with it, and if not, nobody has to wait for a slow one.
+      this.#end(batch);
+    }
+  }
+
+  #beginSoon(): void {
+    this.#maybeBegin();
+    if (this.#waiting.length === 0 || this.#isTimed) return;
+    this.#isTimed = true;
+    this.#after(LONGEST_MS, () => {
+      this.#isTimed = false;
+      this.#end(this.#last);
+    });
+  }
+
+  #end(batch: Batch): void {
+    batch.isAnswered = true;
+    if (batch === this.#last) this.#maybeBegin();
+  }
+
+  #maybeBegin(): void {
+    const { isAnswered, isLongEnough } = this.#last;
+    if (!isAnswered || !isLongEnough || this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    const batch = { isAnswered: false, isLongEnough: waiting.length < MANY };
+    this.#waiting = [];
+    this.#last = batch;
+    for (const begin of waiting) begin(batch);
+    if (batch.isLongEnough) return;
+    this.#after(SHORTEST_MS, () => {
+      batch.isLongEnough = true;
+      this.#maybeBegin();
+    });
+  }
+}
+
+type Found = readonly { readonly pairs: readonly StoredPair[] }[];
+
+interface Waiting {
+  readonly read: Read;
+  readonly resolve: (found: Found) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Joins short reads that begin at the same time: the store gets one question for up to ten of them. */
+export class JoinedReads {
+  readonly #ask: (read: Read) => Promise<Found>;
+  #waiting: Waiting[] = [];
+
+  /** @param ask reads up to {@linkcode MAX_RANGES} ranges of one space */
+  constructor(ask: (read: Read) => Promise<Found>) {
+    this.#ask = ask;
+  }
+
+  read(read: Read): Promise<Found> {
+    return new Promise((resolve, reject) => {
+      if (this.#waiting.push({ read, resolve, reject }) === 1) queueMicrotask(() => this.#askAll());
+    });
+  }
+
+  #askAll(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    let group: Waiting[] = [];
+    let ranges: Range[] = [];
+    let space = "";
+    for (const one of waiting) {
+      const isFull = ranges.length + one.read.ranges.length > MAX_RANGES;
+      if (group.length > 0 && (isFull || space !== one.read.space)) {
+        this.#askFor(group, { space, ranges });
+        [group, ranges] = [[], []];
+      }
+      space = one.read.space;
+      group.push(one);
+      ranges.push(...one.read.ranges);
+    }
+    this.#askFor(group, { space, ranges });
+  }
+
+  #askFor(group: readonly Waiting[], read: Read): void {
+    this.#ask(read).then((found) => {
+      let at = 0;
+      for (const { read, resolve } of group) resolve(found.slice(at, at += read.ranges.length));
+    }, (error) => {
+      // One of them may not be allowed, and the others must not suffer from that.
+      const isForOne = error instanceof Refusal && group.length > 1;
+      for (const one of group) {
+        if (isForOne) this.#askFor([one], one.read);
+        else one.reject(error);
+      }
+    });
+  }
 }

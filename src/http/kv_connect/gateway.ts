@@ -6,11 +6,17 @@
  *
  * @module
  */
+import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { bearerTokenIn } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
-import type { ShareReport } from "../../observability/metrics/mod.ts";
 import type { MemoryShares } from "../../node/mod.ts";
+import { Semaphore } from "../../node/net/semaphore.ts";
+import type { ShareReport } from "../../observability/metrics/mod.ts";
 import { isFromProxy } from "../authenticator.ts";
+import { BodyReader, type CountMore, REQUEST_BYTES } from "../limits/bodies.ts";
+import { FrameRoom } from "../limits/frame_budget.ts";
+import { OwedAnswer, OwedAnswers } from "../limits/pending_responses.ts";
+import { Writers } from "../limits/writers.ts";
 import {
   type AnswerCounter,
   type DatabaseMetrics,
@@ -19,17 +25,15 @@ import {
   pathOf,
   Refusal,
 } from "../mod.ts";
-import { BodyReader, type CountMore, REQUEST_BYTES } from "../limits/bodies.ts";
-import { FrameRoom } from "../limits/frame_budget.ts";
 import { metadataFor } from "./metadata.ts";
-import { OwedAnswer, OwedAnswers } from "../limits/pending_responses.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
+import { type Visitor, Visitors, type VisitorsOptions } from "./principals.ts";
 import { answerRead } from "./reads.ts";
 import { badRequest, refusalOf } from "./rejections.ts";
-import { endpointFrom, type Route, routeOf } from "./routes.ts";
-import { type Visitor, Visitors, type VisitorsOptions } from "./principals.ts";
-import { Writers } from "../limits/writers.ts";
 import { answerWrite } from "./writes.ts";
+
+const NAME = "[A-Za-z0-9._-]{1,64}";
+const ROUTE = new RegExp(`^(?:/|/db/(${NAME}))$`);
+const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(snapshot_read|atomic_write|watch)$`);
 
 const DATA_VERSIONS = ["2", "3"];
 /**
@@ -260,4 +264,29 @@ export class KvConnectGateway implements Databases, AnswerCounter {
 /** Where any token will do, each client keeps its own: it may be that of another cluster, and is nobody else's business. */
 function ownTokenIn({ headers }: Request): string {
   return bearerTokenIn(headers.get("authorization")) ?? "";
+}
+
+/** The purpose of a request. */
+interface Route {
+  readonly space: string;
+  readonly call: "metadata" | "snapshot_read" | "atomic_write" | "watch";
+}
+
+// The URLs of databases: `/` is the default one, and `/db/NAME` any other. Clients send their requests to `kv/…` beside
+// that URL.
+
+/** The route of a URL's path; undefined if there is none. */
+function routeOf(path: string): Route | undefined {
+  const data = DATA_ROUTE.exec(path);
+  if (data !== null) return { space: data[1] ?? DEFAULT_DATABASE, call: data[2] as Route["call"] };
+  const database = ROUTE.exec(path);
+  return database === null ? undefined : { space: database[1] ?? DEFAULT_DATABASE, call: "metadata" };
+}
+
+/**
+ * The URL for the requests to a database, relative to the URL that the client asked for. So it also works behind a
+ * proxy that adds a prefix.
+ */
+function endpointFrom(path: string): string {
+  return path === "/" ? "./kv" : `./${path.slice(path.lastIndexOf("/") + 1)}/kv`;
 }

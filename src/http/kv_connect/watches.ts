@@ -7,18 +7,20 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
+import type { Semaphore } from "../../node/net/semaphore.ts";
+import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "../limits/frame_budget.ts";
+import { OwedAnswer, type OwedAnswers } from "../limits/pending_responses.ts";
+import type { Writers } from "../limits/writers.ts";
 import { type ClientLine, type Exchange, Refusal } from "../mod.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
-import { FramePace } from "../limits/frame_throttle.ts";
-import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "../limits/frame_budget.ts";
 import { decodedWatch } from "./messages.ts";
-import { OwedAnswer, type OwedAnswers } from "../limits/pending_responses.ts";
-import type { Semaphore } from "../../node/net/semaphore.ts";
 import { badRequest } from "./rejections.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
 import { type ConnectStore, NotDoneError } from "./store.ts";
-import type { Writers } from "../limits/writers.ts";
+
+/** This many frames of the greatest size take some milliseconds to write. */
+const FRAMES_IN_A_ROW = 16;
 
 /** How often a client gets a sign that its watch is still alive. */
 const PING_MS = 5_000;
@@ -298,5 +300,31 @@ class WatchBody {
       this.#wake = undefined;
       cancel();
     }
+  }
+}
+
+/**
+ * Makes pauses between frames. A change that ten thousand clients watch needs as many frames. If the node did nothing
+ * else meanwhile, the other nodes would take it for dead.
+ */
+class FramePace {
+  readonly #clock: Clock;
+  #left = FRAMES_IN_A_ROW;
+  #nextRow: Promise<void> | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves when the next frame may be written. */
+  async turn(): Promise<void> {
+    while (this.#left === 0) await (this.#nextRow ??= this.#begun());
+    this.#left--;
+  }
+
+  async #begun(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.after(0, resolve));
+    this.#left = FRAMES_IN_A_ROW;
+    this.#nextRow = undefined;
   }
 }

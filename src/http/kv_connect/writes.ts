@@ -4,15 +4,17 @@
  * @module
  */
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
-import type { Refusal } from "../mod.ts";
+import { versionToCheck } from "../../client/store/atomic_operation.ts";
 import type { CountMore } from "../limits/bodies.ts";
+import type { Refusal } from "../mod.ts";
 import { type Check, type Mutation, MutationType } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";
 import { decodedWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";
 import { badRequest } from "./rejections.ts";
 import type { ConnectStore } from "./store.ts";
 import { storedValueOf } from "./values.ts";
-import { checkedVersionOf } from "./versionstamps.ts";
+
+const VERSIONSTAMP_BYTES = 10;
 
 const EMPTY = new Uint8Array(0);
 /** What a decoded check or mutation takes, measured with a sum that has both bounds. In a body it may have 7 bytes. */
@@ -110,4 +112,16 @@ function refusalOf({ refusal, mutation }: AtomicResult, { mutations }: Atomic): 
     default:
       return badRequest(`the store did not take mutation ${mutation} (${refusal}); nothing was done`);
   }
+}
+
+/**
+ * Versionstamps as bytes: eight for the version, most significant first, and two zeros.
+ *
+ * The version that a check asks for. 0 for empty bytes, which mean that the key must not exist. Undefined if the bytes
+ * are no versionstamp.
+ */
+function checkedVersionOf(versionstamp: Uint8Array): number | undefined {
+  if (versionstamp.length === 0) return 0;
+  if (versionstamp.length !== VERSIONSTAMP_BYTES) return undefined;
+  return versionToCheck(versionstamp.toHex());
 }

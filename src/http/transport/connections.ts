@@ -8,9 +8,14 @@
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import type { ShareReport } from "../../observability/metrics/mod.ts";
-import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../../node/net/connection_table.ts";
+import {
+  type CloseKind,
+  type ConnectionCounts,
+  ConnectionTable,
+  numbersFrom,
+} from "../../node/net/connection_table.ts";
 import type { AcceptFailure } from "../../node/platform.ts";
+import type { ShareReport } from "../../observability/metrics/mod.ts";
 import { acceptAll, failureOf } from "../../platform/deno/net/accepting_port.ts";
 import { closeQuietly } from "../../platform/deno/net/socket_stream.ts";
 import {
@@ -18,16 +23,23 @@ import {
   type ServerCertificate,
   TlsAcceptor,
 } from "../../platform/deno/tls/tls_acceptor.ts";
-import { HttpBacklogs } from "./backlogs.ts";
-import { HttpConnection } from "./connection.ts";
 import { connectionServer } from "../../platform/deno/workarounds/http_server.ts";
-import { Echo } from "./echo.ts";
 import type { ClientLine, Exchange } from "../exchange.ts";
-import { Handshakes } from "./handshakes.ts";
 import { Refusal } from "../http_error.ts";
 import { sentence } from "../route.ts";
-import { SocketPairs } from "./socket_pairs.ts";
+import { HttpConnection } from "./connection.ts";
+import { type NearEnd, SocketPairs } from "./socket_pairs.ts";
+import { StrangerBytes } from "./unauthenticated_bytes.ts";
 import { Strangers } from "./unauthenticated_connections.ts";
+
+/** How many handshakes there may be for each connection that the port may have: each takes descriptors. */
+const PER_CONNECTION = 4;
+
+/** So many requests of a connection are served at once however full the room is: else a few could lock all others out. */
+const OWN_REQUESTS = 4;
+/** So much of needless frames does not count. It is more than a real client has, with all its streams open. */
+const OWN_SURPLUS_BYTES = 128 * 1024;
+const SURPLUS_PART = 1 / 4;
 
 const PROTOCOLS = ["h2", "http/1.1"];
 const BACKLOG_REFUSAL = new Refusal(
@@ -241,4 +253,157 @@ export class HttpConnections {
 function after(delayMs: number, run: () => void): () => void {
   const timer = setTimeout(run, delayMs);
   return () => clearTimeout(timer);
+}
+
+type Close = (kind: CloseKind, connection: HttpConnection, why: string) => void;
+
+/**
+ * Limits what Deno's server holds for all connections of HTTP/2 together. Strangers do not count: they have a
+ * limit of their own, and must not use up the room of clients.
+ *
+ * Beyond the limit requests are refused. That is better than to close their connection, whose client would send again
+ * a write whose answer was lost.
+ */
+class HttpBacklogs {
+  readonly #roomBytes: number;
+  readonly #surplus: StrangerBytes<HttpConnection>;
+  #bytes = 0;
+
+  constructor(roomBytes: number, close: Close) {
+    this.#roomBytes = roomBytes;
+    const why = "too many frames that no request needs have come, and most on this one (limits.memory_bytes)";
+    this.#surplus = new StrangerBytes((most) => close("capacity", most, why), roomBytes * SURPLUS_PART);
+  }
+
+  get memory(): ShareReport {
+    return { share: "http_streams", bytes: this.#bytes, limitBytes: this.#roomBytes };
+  }
+
+  /** Whether the next request of a connection may be served. */
+  admits({ backlog }: HttpConnection): boolean {
+    return this.#bytes <= this.#roomBytes || backlog.admittedCount < OWN_REQUESTS;
+  }
+
+  /** Call it after each change of a backlog, and when its connection is closed. */
+  note(connection: HttpConnection): void {
+    const { backlog } = connection;
+    const counts = connection.isKnown && !connection.isClosed;
+    const bytes = counts ? backlog.bytes : 0;
+    this.#bytes += bytes - connection.countedBytes;
+    connection.countedBytes = bytes;
+    const surplusBytes = counts ? backlog.streams.surplusBytes - OWN_SURPLUS_BYTES : 0;
+    if (surplusBytes > 0) this.#surplus.note(connection, surplusBytes, 0);
+    else this.#surplus.forget(connection);
+  }
+}
+
+/**
+ * Waits until Deno's server has read what was written to it.
+ *
+ * That server does not tell, and a timer proves nothing: a busy Deno rings many before it looks at its sockets (see
+ * docs/internals/design/scheduling.md). But when a byte that was written later has come through another pair, it has
+ * looked.
+ */
+export class Echo {
+  #near: NearEnd | undefined;
+  #far: Deno.Conn | undefined;
+  /** The last byte that was asked for. */
+  #last = Promise.resolve();
+  /** The same, until it is sent. All who ask meanwhile share it, so a crowd holds nobody up. */
+  #unsent: Promise<void> | undefined;
+  #isClosed = false;
+
+  /** Makes its pair at once: when it is needed, a flood may have taken all descriptors. */
+  constructor(pairs: Pick<SocketPairs, "open">) {
+    pairs.open((far) => this.#far = far).then((near) => {
+      this.#near = near;
+      if (this.#isClosed) near.close();
+      else near.socket.setNoDelay(true);
+    }).catch(() => {});
+  }
+
+  /** Never rejects. Without its pair it does not wait. */
+  heard(): Promise<void> {
+    return this.#unsent ??= this.#last = this.#last.then(() => this.#send());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#near?.close();
+    if (this.#far !== undefined) closeQuietly(this.#far);
+  }
+
+  async #send(): Promise<void> {
+    this.#unsent = undefined;
+    if (this.#near === undefined || this.#far === undefined) return;
+    try {
+      // The read begins first, so that it has to wait for the system.
+      await Promise.all([this.#far.read(new Uint8Array(1)), this.#near.socket.write(new Uint8Array(1))]);
+    } catch {
+      // The port is closed.
+    }
+  }
+}
+
+type Socket = Pick<Deno.Conn, "closeWrite" | "close">;
+
+/**
+ * Limits the TLS handshakes that the port for HTTPS has begun and not ended.
+ *
+ * Each has a time limit, and where they are too many the oldest is closed, as at the other ports with TLS. A client needs
+ * a few round trips, so a flood of silent connections only replaces itself.
+ *
+ * The same holds at the other end of a connection: a client need not take the last bytes. So the goodbye of TLS counts
+ * as a handshake too.
+ */
+export class Handshakes {
+  readonly #maxCount: number;
+  readonly #limitMs: number;
+  /** Each with the timer that closes it, the oldest first. */
+  readonly #open = new Map<Socket, ReturnType<typeof setTimeout>>();
+
+  constructor(limits: Pick<Limits, "httpConnections" | "newConnections" | "frameTimeoutMs">) {
+    this.#maxCount = Math.min(limits.newConnections, PER_CONNECTION * limits.httpConnections);
+    this.#limitMs = limits.frameTimeoutMs;
+  }
+
+  begin(socket: Socket & { handshake(): Promise<unknown> }, ended: (isSound: boolean) => void): void {
+    this.#add(socket);
+    void socket.handshake().then(() => true, () => false).then((isSound) => {
+      const isWanted = this.#forget(socket);
+      ended(isSound && isWanted);
+    });
+  }
+
+  /** Closes a socket whose handshake is done, when its last bytes have left. */
+  end(socket: Socket): void {
+    this.#add(socket);
+    void socket.closeWrite().catch(() => {}).then(() => this.#drop(socket));
+  }
+
+  /** Closes the older half, because the system has no descriptor left. */
+  makeRoom(): void {
+    for (const socket of [...this.#open.keys()].slice(0, this.#open.size >>> 1)) this.#drop(socket);
+  }
+
+  #add(socket: Socket): void {
+    this.#open.set(socket, setTimeout(() => this.#drop(socket), this.#limitMs));
+    const [oldest = socket] = this.#open.keys();
+    if (this.#open.size > this.#maxCount) this.#drop(oldest);
+  }
+
+  #drop(socket: Socket): void {
+    closeQuietly(socket);
+    this.#forget(socket);
+  }
+
+  #forget(socket: Socket): boolean {
+    clearTimeout(this.#open.get(socket));
+    return this.#open.delete(socket);
+  }
+
+  /** Stops waiting for all, so that they do not keep the process alive. */
+  close(): void {
+    for (const socket of this.#open.keys()) this.#drop(socket);
+  }
 }

@@ -75,7 +75,7 @@ export class Relay {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // A socket that is still in its handshake is closed by the limits for those (`handshakes.ts`).
+    // A socket that is still in its handshake is closed by the limits for those (`connections.ts`).
     this.#user?.hangUp(this.#socket);
     this.#near?.close();
   }

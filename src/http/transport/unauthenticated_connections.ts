@@ -4,8 +4,12 @@
  * @module
  */
 import type { HttpConnection } from "./connection.ts";
-import { StrangerBudget } from "./unauthenticated_budget.ts";
 import { StrangerBytes, weightOf } from "./unauthenticated_bytes.ts";
+
+/** How many requests all strangers together may send in a second. */
+const ALL_PER_SECOND = 1_000;
+/** How many each connection may send beyond that, so that probes of health get through a flood. */
+const EACH_PER_SECOND = 4;
 
 /** A stranger keeps its connection until it has sent so much. */
 const KEPT_BYTES = 16 * 1024;
@@ -53,4 +57,31 @@ export class Strangers {
 /** How long the body of a request may be, by what its head says. */
 function announcedBytes({ method, headers }: Request): number {
   return Number(headers.get("content-length") ?? (method === "GET" || method === "HEAD" ? 0 : Infinity));
+}
+
+/**
+ * Limits the requests of those without a token. Each is cheap, but a connection of HTTP/2 brings two hundred at once,
+ * and Deno serves all that have come before it looks at a timer. A leader would send no heartbeats meanwhile.
+ */
+export class StrangerBudget<Connection extends object> {
+  readonly #now: () => number;
+  #endsMs = -Infinity;
+  #allCount = 0;
+  #counts = new WeakMap<Connection, number>();
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  /** Counts a request. Returns whether it may be served. */
+  allows(connection: Connection): boolean {
+    if (this.#now() >= this.#endsMs) {
+      this.#endsMs = this.#now() + 1_000;
+      this.#allCount = 0;
+      this.#counts = new WeakMap();
+    }
+    const count = (this.#counts.get(connection) ?? 0) + 1;
+    this.#counts.set(connection, count);
+    return ++this.#allCount <= ALL_PER_SECOND || count <= EACH_PER_SECOND;
+  }
 }

@@ -6,11 +6,14 @@
 import { AccessPolicy, type Grant } from "../../auth/mod.ts";
 import type { ClusterAdviser } from "../../diagnostics/explain/advice.ts";
 import { loadSha256 } from "../../platform/deno/token_access.ts";
+import { Refusal } from "../mod.ts";
 import { type Door, type NodeBehindDoor, openDoor } from "../server.ts";
-import { Calls, type Channel } from "./rpc.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";
-import { sharedQuestion } from "./singleflight.ts";
+import { Calls, type Channel } from "./rpc.ts";
+
+/** While a node hangs, those who wait for it must not pile up. Anybody may ask for its health. */
+const LIMIT_MS = 5_000;
 
 /** @param channel leads to the thread that calls `openDoorIn` */
 export function serveDoor(channel: Channel, advise: ClusterAdviser | undefined): void {
@@ -75,4 +78,31 @@ class CopiedCertificate implements Pem {
     this.#listeners.add(changed);
     return () => this.#listeners.delete(changed);
   }
+}
+
+/**
+ * A question to the node's thread that all share who ask while it is under way. So a flood does not reach the node.
+ *
+ * After `limitMs` without an answer, the returned function rejects with a {@linkcode Refusal} until that comes.
+ */
+export function sharedQuestion<Answer>(
+  ask: () => Promise<Answer>,
+  limitMs = LIMIT_MS,
+): () => Promise<Answer> {
+  let shared: Promise<Answer> | undefined;
+  return () =>
+    shared ??= new Promise((resolve, reject) => {
+      const timer = setTimeout(() => {
+        reject(
+          new Refusal(
+            "overloaded",
+            `the node has not answered for ${limitMs / 1_000} s; does its disk hang?`,
+          ),
+        );
+      }, limitMs);
+      void ask().finally(() => {
+        clearTimeout(timer);
+        shared = undefined;
+      }).then(resolve, reject);
+    });
 }

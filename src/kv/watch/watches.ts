@@ -3,15 +3,21 @@
  *
  * @module
  */
-import type { Watch } from "../../../packraft/mod.ts";
+import { ByteArena, ByteWriter, type Watch } from "../../../packraft/mod.ts";
 import type { Subscription } from "../../state_machine/mod.ts";
-import type { Audience, Watcher } from "./watcher_set.ts";
-import { type Change, ChangeLog, DROPPED, EXPIRED } from "./change_log.ts";
-import type { Moment } from "../expiry/leases.ts";
-import { NewsWriter } from "./event_writer.ts";
 import type { PairEnd } from "../expiry/key_expiry.ts";
+import type { Moment } from "../expiry/leases.ts";
+import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
 import { KeyMarks, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
+import type { Audience, Watcher } from "./watcher_set.ts";
+
+/** About how many bytes of changes one message of news has. */
+const NEWS_BYTES = 64 * 1024;
+/** Most news is short. Buffers of its own would cost more than all the rest. */
+const changes = new ByteWriter(1_024);
+const whole = new ByteWriter(1_024);
+const arena = new ByteArena();
 
 /** How many changes that do not concern a watcher are skipped in one step. */
 const MAX_PASSED = 2_000;
@@ -303,3 +309,41 @@ class StoreWatcher implements Watcher, Subscription {
 
 const NO_BYTES = new Uint8Array();
 const encoder = new TextEncoder();
+
+/**
+ * Writes NEWS of packraft, change by change. Keys and values are copied in the form that the store has.
+ *
+ * Finish one before you make the next: all share their memory.
+ */
+class NewsWriter {
+  readonly #version: number;
+  #count = 0;
+
+  constructor(version: number) {
+    this.#version = version;
+    changes.reset();
+  }
+
+  /** A long change goes alone: behind others, the longest one would make more than the wire takes. */
+  hasRoomFor({ pair }: Change): boolean {
+    return this.#count === 0 || changes.length + pair.length <= NEWS_BYTES;
+  }
+
+  add({ kind, encoding, pair }: Change): void {
+    changes.u8(kind);
+    changes.raw(pair);
+    if (kind !== SET) changes.varint(0); // no value
+    changes.u8(encoding);
+    this.#count++;
+  }
+
+  finish(isMore: boolean, goneUpTo = 0): Uint8Array {
+    whole.reset();
+    whole.varint(this.#version);
+    whole.varint(this.#count);
+    whole.raw(changes.view());
+    whole.u8(isMore ? 1 : 0);
+    whole.varint(goneUpTo);
+    return arena.copy(whole.view());
+  }
+}

@@ -5,10 +5,9 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
-import { sentenceOfPeerMessage, sentenceOfRequest, sentenceOfResponse } from "./message_format.ts";
-import type { Log, LogFields } from "./log.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "./courtesy.ts";
-import { RepeatedRefusals } from "./repeated_rejections.ts";
+import type { Log, LogFields } from "./log.ts";
+import { sentenceOfPeerMessage, sentenceOfRequest, sentenceOfResponse } from "./message_format.ts";
 
 /**
  * Which messages between nodes are shown: "all", or with "on" all except those that only show that a leader is alive.
@@ -226,5 +225,40 @@ export class Narrator {
     const isOld = this.#confirmed.get(way) === message.matchIndex;
     this.#confirmed.set(way, message.matchIndex);
     return isOld;
+  }
+}
+
+/**
+ * A client that finds no leader asks again, many times a second. In a classroom an election takes ten seconds, and these
+ * lines would hide it. So the same question with the same refusal is shown once.
+ */
+class RepeatedRefusals {
+  #question: string | undefined;
+  #refusal: string | undefined;
+  #isRepeatTold = false;
+
+  /** What to show of a question, if anything. */
+  asked(text: string): string | undefined {
+    if (text === this.#question && this.#refusal !== undefined) {
+      if (this.#isRepeatTold) return undefined;
+      this.#isRepeatTold = true;
+      return `${text} (again; repeats are not shown)`;
+    }
+    this.forget();
+    this.#question = text;
+    return text;
+  }
+
+  /** What to show of an answer, if anything. */
+  answered(text: string, isRefusal: boolean): string | undefined {
+    if (text === this.#refusal) return undefined;
+    this.#refusal = isRefusal ? text : undefined;
+    return text;
+  }
+
+  /** Something has happened, so the answer may be different now. */
+  forget(): void {
+    this.#refusal = undefined;
+    this.#isRepeatTold = false;
   }
 }

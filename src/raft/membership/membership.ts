@@ -7,7 +7,7 @@
  * its own term (the correction of 2015): without that, two leaders that do not know of each other's uncommitted changes
  * could end with majorities that do not meet.
  *
- * A new server begins as a learner (`learners.ts`).
+ * A new server begins as a learner (`src/raft/replication/replication.ts`).
  *
  * An entry removes a server, too. A leader may remove itself: it goes on leading, without counting itself, until that
  * entry is committed. The leader keeps sending to removed servers for a while, so that they learn of it

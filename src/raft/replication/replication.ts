@@ -5,22 +5,23 @@
  * @module
  */
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../role_reasons.ts";
-import { noteCurrent, noteReading, ownClockMs } from "../time/staleness.ts";
-import { maybeLeave, maybeNoteRemoved } from "../membership/removal.ts";
 import { compareStates, hashAnswer, noteDivergence } from "../integrity/divergence.ts";
-import { lastIndexAfter } from "../log/entry_span.ts";
-import { maybeNoteMoves, noteHeard } from "./followers.ts";
-import { NO_ROUND } from "./heartbeats.ts";
-import { maybePromote } from "../membership/learners.ts";
-import { maybeNoteForgetful } from "../rejoin/incarnations.ts";
 import { LAST_NUMBER } from "../integrity/range_checks.ts";
-import { becomeProbe, maybeAdvance, type Progress } from "./progress.ts";
+import { lastIndexAfter } from "../log/entry_span.ts";
+import { memberOf } from "../membership/configurations.ts";
+import { appendMembers, whyNotYet } from "../membership/membership.ts";
+import { maybeLeave, maybeNoteRemoved } from "../membership/removal.ts";
+import { maybeNoteForgetful } from "../rejoin/incarnations.ts";
 import type { Leader } from "../role.ts";
+import { formatRoleReason } from "../role_reasons.ts";
 import type { ServerState } from "../state.ts";
+import { noteCurrent, noteReading, ownClockMs } from "../time/staleness.ts";
 import { takeStamp } from "../time/timestamps.ts";
 import { appendNoop, becomeFollower, noteLeader } from "../transitions.ts";
 import type { Entry, NodeId, Proposal, RaftEvent } from "../types.ts";
+import { maybeNoteMoves, noteHeard } from "./followers.ts";
+import { NO_ROUND } from "./heartbeats.ts";
+import { becomeProbe, maybeAdvance, type Progress } from "./progress.ts";
 
 /** For how many election timeouts a leader must contradict a committed entry to prove that it means it. */
 const CONTRADICTED_TIMEOUTS = 10;
@@ -321,4 +322,35 @@ function advanceCommit(state: ServerState, index: number): void {
   if (upTo <= state.commitIndex) return;
   state.commitIndex = upTo;
   state.outbox.tell({ kind: "committed", upTo });
+}
+
+/**
+ * A new server begins as a learner. It gets everything and counts for nothing. The leader makes it a voter when it has
+ * caught up, so the cluster never waits for a server that still has the whole log to load.
+ *
+ * It must also have made the leader's state of that log. A learner with another state is told so, and stops. A second
+ * voter with another state would stop the leader instead (`divergence.ts`).
+ *
+ * Makes a learner a voter when it has caught up. Called when it has acknowledged something.
+ */
+function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
+  const member = memberOf(state.configuration, node);
+  // A member that has begun under this leader gets its vote when it has an entry of the leader's term. A voter that
+  // cannot vote makes majorities larger and helps with none.
+  if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
+  const { matchIndex, catchUp: { upTo, beganMs } } = progress;
+  const passMs = state.nowMs - beganMs;
+  if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, beganMs: state.nowMs };
+  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, state.options.electionTimeoutMs.min)) return;
+  const { agreesUpTo, differsAt, toldAt } = progress.comparison;
+  if (differsAt > 0 || toldAt > 0 || !state.rules.trustsState(agreesUpTo, member.life)) return;
+  // Its address, or the leader's, may be wrong since a move. With such a voter there may be no majority to correct it.
+  if (progress.readRound < progress.movedRound) return;
+  if (leader.transfer !== undefined || whyNotYet(state, leader) !== undefined) return;
+  const { members } = state.configuration;
+  appendMembers(
+    state,
+    leader,
+    members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
+  );
 }

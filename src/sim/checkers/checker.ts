@@ -8,7 +8,6 @@
  */
 import { allSinglesOf, type Entry, type PeerMessage } from "../../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite } from "../../kv/mod.ts";
-import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
 import type {
   Configuration,
   HardState,
@@ -18,16 +17,15 @@ import type {
   RaftView,
   Recovered,
 } from "../../raft/mod.ts";
+import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
+import { WrongStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
 import { checkPromise, type DiskRecord } from "./durability_checker.ts";
 import { EntryBook, isSameBytes, isSameEntry } from "./entry_history.ts";
 import { ReadJudge } from "./read_checker.ts";
-import { replacedSince } from "./recovery_check.ts";
-import { TimeJudge } from "./time_checker.ts";
 import { StoreJudge } from "./store_checker.ts";
+import { TimeJudge } from "./time_checker.ts";
 import { Violation } from "./violation.ts";
-import { VoteBook } from "./vote_history.ts";
-import { WrongStates } from "../faults/corrupted_states.ts";
 
 /** What the checker remembers of one node. */
 interface NodeRecord extends DiskRecord {
@@ -443,5 +441,75 @@ export class Checker {
       "committed-immutable",
       `node ${node} removed or replaced entry ${replaced.index} of term ${replaced.term}, which was committed in term ${committed.inTerm}`,
     );
+  }
+}
+
+/**
+ * Whether a node has found on its disk what it had made durable.
+ *
+ * Throws if a node has not found all that it had made durable. Returns the entries that others have replaced: a batch
+ * that was written and not synced may have survived.
+ */
+function replacedSince(node: NodeId, record: DiskRecord, recovered: Recovered): Entry[] {
+  const { currentTerm, votedFor } = recovered.hardState;
+  const { hardState, durable } = record;
+  if (
+    currentTerm < hardState.currentTerm ||
+    (currentTerm === hardState.currentTerm && hardState.votedFor !== 0 && votedFor !== hardState.votedFor)
+  ) {
+    throw new Violation(
+      "recovery-is-exact",
+      `node ${node} recovered term ${currentTerm}, vote for ${votedFor}; it had made durable term ` +
+        `${hardState.currentTerm}, vote for ${hardState.votedFor}`,
+    );
+  }
+  if (recovered.snapshot.index < record.snapshotIndex) {
+    throw new Violation(
+      "recovery-is-exact",
+      `node ${node} recovered a snapshot up to ${recovered.snapshot.index}, and had one up to ${record.snapshotIndex}`,
+    );
+  }
+  // A batch that was written but not synced may have survived: then the log is longer, or ends differently.
+  // Only what was replaced by such a batch may be missing, and that was never committed.
+  const left = durable.slice(recovered.snapshot.index);
+  const found = (entry: Entry) => recovered.entries[entry.index - 1 - recovered.base.index];
+  const lost = left.find((entry) => !isSameEntry(entry, found(entry)));
+  // Entries that contradict an installed snapshot go with the whole log, which then ends with the snapshot.
+  const isSuperseded = recovered.snapshot.index > record.snapshotIndex && recovered.entries.length === 0;
+  if (lost !== undefined && found(lost) === undefined && !isSuperseded) {
+    throw new Violation(
+      "recovery-is-exact",
+      `node ${node} recovered entries up to ${
+        recovered.base.index + recovered.entries.length
+      }, and had made ` +
+        `entry ${lost.index} durable`,
+    );
+  }
+  return left.filter((entry) => found(entry)?.term !== entry.term);
+}
+
+/**
+ * Who voted for whom in which term, across all restarts. In a new life a node may vote again, for what it has forgotten
+ * must do no harm any more. If it does harm, two leaders of one term show it.
+ */
+class VoteBook {
+  /** By node and life, then by term. */
+  readonly #votes = new Map<string, Map<number, NodeId>>();
+
+  /** Throws if `node` has voted for a node other than `votedFor` in this term and life; 0 is no vote. */
+  check(node: NodeId, { currentTerm, votedFor, life = 0 }: HardState): void {
+    if (votedFor === 0) return;
+    const page = `${node}/${life}`;
+    let votes = this.#votes.get(page);
+    if (votes === undefined) this.#votes.set(page, votes = new Map());
+    const before = votes.get(currentTerm);
+    if (before === undefined) {
+      votes.set(currentTerm, votedFor);
+    } else if (before !== votedFor) {
+      throw new Violation(
+        "one-vote-per-term",
+        `node ${node} voted for node ${before} and for node ${votedFor} in term ${currentTerm}`,
+      );
+    }
   }
 }

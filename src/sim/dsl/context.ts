@@ -4,12 +4,24 @@
  *
  * @module
  */
-import { type ClientResponse } from "../../../packraft/mod.ts";
-import type { NodeId, RaftView } from "../../raft/mod.ts";
+import { appendPacket, ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
 import { shown } from "../../observability/log/message_format.ts";
-import { planOf } from "../faults/actions.ts";
-import type { SimClient } from "../workload/client.ts";
 import type { DiskFaults } from "../../platform/virtual/disk.ts";
+import type { NetworkDials } from "../../platform/virtual/network.ts";
+import { Random } from "../../platform/virtual/random.ts";
+import { BEGINNING_MS } from "../../platform/virtual/wall_clock.ts";
+import type { NodeId, RaftView } from "../../raft/mod.ts";
+import { formatDuration } from "../../replica/durations.ts";
+import { addressAt } from "../bootstrap.ts";
+import { Violation } from "../checkers/violation.ts";
+import { planOf } from "../faults/actions.ts";
+import type { Machine } from "../host.ts";
+import { type FaultRates, NO_FAULTS } from "../settings.ts";
+import type { SimClient } from "../workload/client.ts";
+import { type SingleRequest, SingleRequests } from "../workload/single_requests.ts";
+import type { World } from "../world.ts";
+import { StageDirectories } from "./directory_steps.ts";
+import { StageMembers } from "./member_steps.ts";
 import {
   type Drop,
   type Hold,
@@ -17,18 +29,10 @@ import {
   type MessageChange,
   type MessageFilter,
 } from "./message_interceptor.ts";
-import type { Machine } from "../host.ts";
-import type { NetworkDials } from "../../platform/virtual/network.ts";
-import { Random } from "../../platform/virtual/random.ts";
-import { type FaultRates, NO_FAULTS } from "../settings.ts";
-import { type SingleRequest, SingleRequests } from "../workload/single_requests.ts";
-import { StageDirectories } from "./directory_steps.ts";
-import { StageMembers } from "./member_steps.ts";
-import { StagePrograms } from "./client_steps.ts";
 import { StageStore } from "./store_steps.ts";
-import { StageWallClocks } from "./wall_clock_steps.ts";
-import { Violation } from "../checkers/violation.ts";
-import type { World } from "../world.ts";
+
+/** Longer than a scenario takes, so that the true time does not make up for it. */
+const LEAST_OFF_MS = 120_000;
 
 /** How long `elect`, `until` and a client's operation may take. */
 const LIMIT_MS = 20_000;
@@ -450,5 +454,74 @@ export class Stage {
     const [answer = "unknown"] = outcomes;
     if (answer !== "unknown") return answer;
     throw new Violation("expectation", `${what}, and gives up without an answer`);
+  }
+}
+
+/** What a node did with a burst of requests. */
+interface Burst {
+  /** How many it has read in all. */
+  readonly readCount: number;
+  /** The most that it read before anything else could happen. */
+  readonly mostInOneTurn: number;
+}
+
+/**
+ * The steps of a scenario that concern programs: those that use the client and do not wait for its answers, and those
+ * that have no manners.
+ */
+class StagePrograms {
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** A program whose connections behave as TCP does. Its calls let no time pass. */
+  add(): SimClient {
+    return this.#world.addClient({ hasTcp: true });
+  }
+
+  /** Sends `count` gets at once and reads no answer. Lets `forMs` pass, and closes the connection. */
+  burst(key: string, { at, count, forMs }: { readonly at: NodeId; count: number; forMs: number }): Burst {
+    const world = this.#world;
+    const gets = new ByteWriter();
+    const message = { type: "GetRequest", key: new TextEncoder().encode(key), mode: "leader" } as const;
+    for (let i = 0; i < count; i++) {
+      appendPacket(gets, { family: "request", envelope: { transactionId: "" }, message });
+    }
+    const close = world.process("a stranger").connect("", addressAt(world.machine(at).port).clientPort, {
+      opened: (stream) => stream.write(gets.view()),
+      failed: () => {},
+    });
+    const [firstCount, untilMs] = [world.requestCount, world.queue.nowMs + forMs];
+    let mostInOneTurn = 0;
+    for (let before = firstCount; world.step(untilMs); before = world.requestCount) {
+      mostInOneTurn = Math.max(mostInOneTurn, world.requestCount - before);
+    }
+    close();
+    return { readCount: world.requestCount - firstCount, mostInOneTurn };
+  }
+}
+
+/** What a scenario does to the time of day on its machines. */
+class StageWallClocks {
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Sets all clocks wrong to one side. The seed says how far: one by years, the others by less than an hour. */
+  set(side: "ahead" | "behind"): void {
+    const { machines, queue: { nowMs }, trace } = this.#world;
+    for (const { id, wallClock } of machines) {
+      const offMs = () => (wallClock.nowMs - BEGINNING_MS - nowMs) * (side === "ahead" ? 1 : -1);
+      while (offMs() < LEAST_OFF_MS) wallClock.step();
+      trace.say(
+        nowMs,
+        () => `node ${id} has its clock set: it is ${formatDuration(offMs())} ${side}`,
+        "deed",
+      );
+    }
   }
 }

@@ -16,18 +16,17 @@
  *
  * @module
  */
-import type { Configuration, HardState, NodeId } from "../../raft/mod.ts";
-import type { Fault } from "./actions.ts";
-import type { Checker } from "../checkers/checker.ts";
 import type { SimDisk } from "../../platform/virtual/disk.ts";
-import { putBack, type SavedFiles, saveDirectory } from "./disk_copies.ts";
 import { imageOf, type SimDirectory } from "../../platform/virtual/disk_names.ts";
-import { Impostor, type ImpostorWorld } from "./impostor.ts";
-import { DATA_PATH } from "../host.ts";
-import { isMajority } from "./membership.ts";
 import type { Random } from "../../platform/virtual/random.ts";
+import type { Configuration, HardState, NodeId } from "../../raft/mod.ts";
 import { strangerMemoryMs } from "../../replica/foreign_nodes.ts";
+import type { Checker } from "../checkers/checker.ts";
 import type { Soundness } from "../checkers/disk_integrity.ts";
+import { DATA_PATH } from "../host.ts";
+import type { Fault } from "./actions.ts";
+import { Impostor, type ImpostorWorld } from "./impostor.ts";
+import { isMajority } from "./membership.ts";
 
 const KINDS = [
   "backUp",
@@ -287,4 +286,31 @@ function writeFiles(disk: SimDisk, files: SavedFiles): void {
   disk.makeDirectory(DATA_PATH);
   putBack(disk, DATA_PATH, files);
   disk.beforeOperation = beforeOperation;
+}
+
+/** The bytes of files, by name. */
+type SavedFiles = ReadonlyMap<string, Uint8Array>;
+
+// What people do to data directories: copy them, and put an older state back.
+
+/** All files of a directory, as a backup has them. */
+export function saveDirectory(disk: SimDisk, path: string): SavedFiles {
+  return new Map(disk.list(path).map((name) => [name, disk.read(`${path}/${name}`)]));
+}
+
+/**
+ * Puts files back over those that are there, in place: they keep their identity, as with `cp` or `rsync --inplace`. What
+ * was not saved is removed. All of it is durable at once.
+ */
+export function putBack(disk: SimDisk, path: string, files: SavedFiles): void {
+  for (const name of disk.list(path)) if (!files.has(name)) disk.remove(`${path}/${name}`);
+  for (const [name, bytes] of files) disk.replaceFile(`${path}/${name}`, bytes);
+  disk.syncDirectory(path);
+}
+
+/** Copies a directory, as a backup does: the same bytes in other files. */
+export function copyDirectory(disk: SimDisk, from: string, to: string): void {
+  disk.makeDirectory(to);
+  for (const name of disk.list(to)) disk.remove(`${to}/${name}`);
+  putBack(disk, to, saveDirectory(disk, from));
 }

@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { openConnection } from "../../../src/client/transport/deno_connection.ts";
+import { openConnection } from "../../../src/client/transport/runtimes.ts";
 import { openWithoutTls } from "../../../src/platform/deno/net/connecting.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import { RequestTable } from "../../../src/client/transport/request_table.ts";
+import { RequestTable } from "../../../src/client/transport/connection.ts";
 
 Deno.test("a table of requests is a map by number, also for those that wait while thousands come and go", () => {
   // How many requests come, and which of those that wait is over then: the oldest are over last, as watches are.

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { numberOfId, TransactionIds } from "../../../src/client/transport/transaction_ids.ts";
+import { numberOfId, TransactionIds } from "../../../src/client/transport/connection.ts";
 
 Deno.test("a transaction id is its number in base 36, also where a digit more begins", () => {
   const ids = new TransactionIds();

@@ -1,7 +1,7 @@
-/** What clients got, out of the intervals of all nodes (src/diagnostics/overview/rates.ts). */
+/** What clients got, out of the intervals of all nodes (src/diagnostics/overview/overview_builder.ts). */
 import { assertEquals } from "@std/assert";
 import type { PaceReport } from "../../../packraft/mod.ts";
-import { pacesOf } from "../../../src/diagnostics/overview/rates.ts";
+import { pacesOf } from "../../../src/diagnostics/overview/overview_builder.ts";
 
 const NOW_MS = 1_700_000_000_000;
 

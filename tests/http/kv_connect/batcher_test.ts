@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { Gathering } from "../../../src/http/kv_connect/batcher.ts";
+import { Gathering } from "../../../src/http/kv_connect/cluster_store.ts";
 import { ManualClock } from "../test_server.ts";
 
 /** Requests that end when they are told to, and the order in which they begin. */

@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { Read } from "../../../packraft/mod.ts";
-import { JoinedReads } from "../../../src/http/kv_connect/coalesced_reads.ts";
+import { JoinedReads } from "../../../src/http/kv_connect/cluster_store.ts";
 import { Refusal } from "../../../src/http/mod.ts";
 
 /** A read of ranges that begin with these bytes. */

@@ -1,7 +1,7 @@
 /** Requests that are taken back at once must not cost the answers of the others on their connection. */
 import { assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
-import { Echo } from "../../../src/http/transport/echo.ts";
+import { Echo } from "../../../src/http/transport/connections.ts";
 import { HttpListener } from "../../../src/http/mod.ts";
 import { PREFACE, requestFrames, resetFrame } from "../../chaos/http2_frames.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
-import { Handshakes } from "../../../src/http/transport/handshakes.ts";
+import { Handshakes } from "../../../src/http/transport/connections.ts";
 import { Refusal } from "../../../src/http/http_error.ts";
 import { Relay } from "../../../src/http/transport/relay.ts";
 import { RELAY_HOST, SocketPairs } from "../../../src/http/transport/socket_pairs.ts";

@@ -4,7 +4,7 @@ import { concat } from "@std/bytes";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { healthRoutes } from "../../../src/http/admin/health.ts";
 import { type Exchange, HttpListener } from "../../../src/http/mod.ts";
-import { StrangerBudget } from "../../../src/http/transport/unauthenticated_budget.ts";
+import { StrangerBudget } from "../../../src/http/transport/unauthenticated_connections.ts";
 import { PREFACE, requestFrames } from "../../chaos/http2_frames.ts";
 import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
 import { certified, CLUSTER, HOME } from "../../platform/deno/certificates.ts";

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { serialize } from "node:v8";
 import { type ClientPlatform, connect, runtimePlatform } from "../../../src/client/mod.ts";
 import { pageOf } from "../../../src/http/ui/mod.ts";
-import { shownValue } from "../../../src/http/ui/entry_preview.ts";
+import { shownValue } from "../../../src/http/ui/store_routes.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { Door, exchangeWith } from "../test_server.ts";
 import { HttpNode } from "../http_node.ts";

@@ -1,7 +1,7 @@
 /** What the page reads and does, asked as the page asks it. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
-import { shownValue } from "../../../src/http/ui/entry_preview.ts";
+import { shownValue } from "../../../src/http/ui/store_routes.ts";
 import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpNode } from "../http_node.ts";
 import { redact } from "../../node/redact.ts";

@@ -8,7 +8,7 @@ import type { DoorPlan, NodeBehindDoor } from "../../../src/http/server.ts";
 import { type Channel, openDoorIn, serveDoor } from "../../../src/server/mod.ts";
 import { Calls } from "../../../src/http/worker/rpc.ts";
 import { Pipes, WINDOW_BYTES } from "../../../src/http/worker/pipes.ts";
-import { sharedQuestion } from "../../../src/http/worker/singleflight.ts";
+import { sharedQuestion } from "../../../src/http/worker/http_side.ts";
 import { ConnectionClosedError } from "../../../src/node/errors.ts";
 import type { LocalConnection } from "../../../src/node/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";

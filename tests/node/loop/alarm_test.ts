@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { Alarm } from "../../../src/node/loop/alarm.ts";
+import { Alarm } from "../../../src/node/loop/event_loop.ts";
 import { pause, PLATFORM, until } from "../loopback.ts";
 
 function now(): number {

@@ -6,7 +6,7 @@ import {
   MAX_HEADERS_BYTES,
   type PeerEnvelope,
 } from "../../../packraft/mod.ts";
-import { LevelNames } from "../../../src/node/peers/level_names.ts";
+import { LevelNames } from "../../../src/node/node.ts";
 
 /** Each letter is the name of a level. */
 function countedLevel(own: string, theirs: string, loggedLevel: number): number {

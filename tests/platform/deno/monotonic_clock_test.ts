@@ -1,5 +1,5 @@
 import { assertEquals, assertGreaterOrEqual, assertLessOrEqual } from "@std/assert";
-import { SteadyClock } from "../../../src/platform/deno/monotonic_clock.ts";
+import { SteadyClock } from "../../../src/platform/deno/deno_platform.ts";
 
 const NOON_MS = 1_800_000_000_000;
 

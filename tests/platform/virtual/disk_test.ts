@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import { copyDirectory } from "../../../src/sim/faults/disk_copies.ts";
+import { copyDirectory } from "../../../src/sim/faults/directories.ts";
 import {
   CRASH_FAULTS,
   type DiskFaults,

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { ChunkedList } from "../../../src/raft/log/chunked_list.ts";
+import { ChunkedList } from "../../../src/raft/log/entry_list.ts";
 import fc from "../../../tools/fast_check.ts";
 
 Deno.test("a chunked list equals an array, also where it is cut at the edges of its chunks", () => {

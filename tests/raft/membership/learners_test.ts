@@ -1,4 +1,4 @@
-/** A learner gets everything and counts for nothing, until it has caught up (src/raft/membership/learners.ts). */
+/** A learner gets everything and counts for nothing, until it has caught up (src/raft/replication/replication.ts). */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
 import {

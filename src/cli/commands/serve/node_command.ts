@@ -5,25 +5,33 @@
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { loadClusterConfig } from "../../../config/mod.ts";
+import { withoutTokens } from "../../../config/secrets.ts";
+import { LOG_LEVELS, type LogLevel, type NodeEnd, type RunningNode } from "../../../node/mod.ts";
+import { type LineLog, lineLog, type LogFormat, logLine } from "../../../platform/deno/mod.ts";
 import { type ServingOptions, startNodeWith } from "../../../server/mod.ts";
-import type { NodeEnd, RunningNode } from "../../../node/mod.ts";
-import type { LineLog } from "../../../platform/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
-import { AttachedConsole, LogBesideConsole } from "./attached_console.ts";
-import { clusterMeantBy } from "../client/client_targets.ts";
-import { nodePlatform, trustingEnvironment } from "../client/client_tls.ts";
-import { isOfOneNode } from "../data_dir/data_directory_argument.ts";
-import { type Credentials, credentialsOf } from "../client/credentials.ts";
 import { CommandError, endOfError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { adviceOf, clusterAdviceOf } from "../../hints.ts";
+import { processIo } from "../../terminal/io.ts";
+import { pauseSync } from "../../terminal/pause.ts";
+import { isInForeground } from "../../terminal/terminal.ts";
+import { memberAddress, nodeNumber, serverAddress } from "../../values.ts";
+import { clusterMeantBy } from "../client/client_targets.ts";
+import { nodePlatform, trustingEnvironment } from "../client/client_tls.ts";
+import { type Credentials, credentialsOf } from "../client/credentials.ts";
+import { isOfOneNode } from "../data_dir/data_directory_argument.ts";
+import { AttachedConsole, LogBesideConsole } from "./attached_console.ts";
 import { startHttpThread } from "./http_thread.ts";
 import { giveUpPermissions } from "./node_permissions.ts";
-import { nodeLogOf, Verbosity } from "./node_log.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
-import { isInForeground } from "../../terminal/terminal.ts";
-import { endOnUncaughtErrors } from "./uncaught_errors.ts";
-import { memberAddress, nodeNumber, serverAddress } from "../../values.ts";
+
+/** How long the last words get to leave. */
+const WRITING_MS = 250;
+
+const FORMATS = ["text", "json"] as const;
+/** The first signal makes the node log everything, and the next one switches back. Windows lacks this signal. */
+const VERBOSE_SIGNAL = "SIGUSR2";
 
 /** How long the process waits for the last lines of the log to be read. */
 const LAST_LINES_MS = 100;
@@ -231,4 +239,102 @@ function sayThatItListens(line: string): void {
 
 function shownAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+export function nodeLogOf({ values }: Arguments): LineLog {
+  const log = lineLog(Deno.stderr, chosen("log", values.get("log"), FORMATS) ?? usualFormat());
+  log.level = chosen("log-level", values.get("log-level"), LOG_LEVELS) ?? "info";
+  return log;
+}
+
+/**
+ * A person reads the log if there is a terminal anywhere: `drafty serve --node 1 2>&1 | tee log` is typed at one, though the log
+ * goes into a pipe. A service, a container and a job of cron have none, and the programs that read their logs want
+ * data.
+ */
+function usualFormat(): LogFormat {
+  return [Deno.stderr, Deno.stdout, Deno.stdin].some((stream) => stream.isTerminal()) ? "text" : "json";
+}
+
+function chosen<Choice extends string>(
+  option: string,
+  value: string | undefined,
+  choices: readonly Choice[],
+): Choice | undefined {
+  if (value === undefined) return undefined;
+  const choice = choices.find((choice) => choice === value);
+  if (choice !== undefined) return choice;
+  throw new UsageError(`--${option} ${value} is unknown; give ${choices.join(" or ")}`);
+}
+
+/**
+ * The log of `drafty serve --node N`: its form, and how much is in it.
+ *
+ * Changes the level while the node runs: at the level "debug" each message is logged too.
+ */
+export class Verbosity implements Disposable {
+  readonly #log: LineLog;
+  readonly #usual: LogLevel;
+  readonly #logMessages: (isWanted: boolean) => void;
+
+  constructor(log: LineLog, logMessages: (isWanted: boolean) => void) {
+    this.#log = log;
+    this.#usual = log.level;
+    this.#logMessages = logMessages;
+    logMessages(this.#usual === "debug");
+    if (Deno.build.os !== "windows") Deno.addSignalListener(VERBOSE_SIGNAL, this.#change);
+  }
+
+  readonly #change = (): void => {
+    const isVerbose = this.#log.level === "debug";
+    this.#log.level = !isVerbose ? "debug" : this.#usual === "debug" ? "info" : this.#usual;
+    this.#logMessages(!isVerbose);
+    this.#log(`the log has the level ${this.#log.level} now`, { level: this.#log.level });
+  };
+
+  [Symbol.dispose](): void {
+    if (Deno.build.os !== "windows") Deno.removeSignalListener(VERBOSE_SIGNAL, this.#change);
+  }
+}
+
+/**
+ * Ends a node after an error that nobody caught, in its own thread or in that of its HTTP port.
+ *
+ * Deno would end it too, but with the exit code 1, which means "no", and without a line that a reader of the log finds.
+ * The node must not take another step in a state that may be broken. So nothing here waits for a promise.
+ */
+function endOnUncaughtErrors(node: number, log: LineLog): Disposable {
+  const end = (error: unknown) => {
+    try {
+      writeLast(lastWordsOf(node, error, log), log);
+    } finally {
+      Deno.exit(EXIT_CODES.internal);
+    }
+  };
+  const listening = new AbortController();
+  addEventListener("error", (event) => end(event.error), listening);
+  addEventListener("unhandledrejection", (event) => end(event.reason), listening);
+  return { [Symbol.dispose]: () => listening.abort() };
+}
+
+function lastWordsOf(node: number, error: unknown, { format }: LineLog): string {
+  const stack = withoutTokens(error instanceof Error ? error.stack ?? "" : "");
+  const sentence = withoutTokens(`node ${node} ends: ${endOfError(error).message}`);
+  const fields = { event: "stopped", code: "internal", exit_code: EXIT_CODES.internal, stack };
+  const line = logLine(format, sentence, { level: "error", fields });
+  return format === "text" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
+}
+
+/** It must not wait for a reader that has stopped: no supervisor would see the node end. */
+function writeLast(text: string, log: LineLog): void {
+  switch (log.state()) {
+    case "idle":
+      Deno.stderr.write(new TextEncoder().encode(text)).catch(() => {});
+      return pauseSync(WRITING_MS);
+    case "writing":
+      // Deno would begin a write in the background only after that one. This waits if the reader has only just stopped.
+      return processIo().err(text);
+    case "stalled":
+      return;
+  }
 }

@@ -19,7 +19,7 @@ const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
  * These signals must not end or suspend a node. A terminal that hangs up is no reason to stop serving. A file at its
  * size limit (`ulimit -f`) is like a full disk, and the node waits until that is over. A terminal also suspends a
  * process that reads from it in the background, and with a console the node that has opened it. SIGUSR2 asks for a
- * fuller log (`node_log.ts`), and may come before the node is ready for it.
+ * fuller log (`node_command.ts`), and may come before the node is ready for it.
  *
  * SIGTTOU, which suspends a process that writes in the background after `stty tostop`, is not among them: with a
  * handler, such a write would begin again for ever. The signal can only be ignored, and only by the program that starts

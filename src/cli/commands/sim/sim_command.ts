@@ -11,26 +11,35 @@ import {
   type Runner,
   Tally,
 } from "../../../sim/campaign.ts";
-import { runWithLibrary } from "../../../sim/workload/library_run.ts";
+import type { Scenario } from "../../../sim/dsl/scenario.ts";
+import { stormOf } from "../../../sim/faults/storm.ts";
 import { exhibitOf } from "../../../sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
 import { runMutant } from "../../../sim/mutants/run.ts";
-import { type RunOptions, type RunResult, runSeed } from "../../../sim/run.ts";
+import { columnsOf } from "../../../sim/report/columns.ts";
+import { type Lesson, sentencesOfTrace, storyOf, titleOf } from "../../../sim/report/report.ts";
+import { shrinking, type Shrunk } from "../../../sim/report/shrink.ts";
+import { type Failure, type RunOptions, type RunResult, runSeed } from "../../../sim/run.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../../sim/scenarios/mod.ts";
-import { stormOf } from "../../../sim/faults/storm.ts";
-import { titleOf } from "../../../sim/report/report.ts";
-import { jsonLine } from "../../formats/json.ts";
+import { runWithLibrary } from "../../../sim/workload/library_run.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
+import { jsonLine } from "../../formats/json.ts";
+import { selfCommand } from "../../self.ts";
 import { type CliIo, ClosedPipe } from "../../terminal/io.ts";
-import { argumentsOfRun, HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
+import { linesOf } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { createYielder } from "./yielder.ts";
-import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
-import { runShared } from "./sim_jobs.ts";
-import { shrunk } from "./sim_shrink.ts";
 import { table } from "../../terminal/table.ts";
-import { play, playReport, saveTrace, tellingOf } from "./sim_scenario.ts";
+import { killAll } from "../lock/process_tree.ts";
+import { beforeSignalsEnd } from "../serve/stop_signals.ts";
+import { argumentsOfRun, HUNT_SEEDS, type SimOptions, simOptionsOf } from "./sim_options.ts";
+import { failedList, failureReport, jsonOfTally, mutantTable, summaryOf } from "./sim_report.ts";
+import { createYielder } from "./yielder.ts";
+
+const EXIT_INTERRUPTED = 130;
+
+/** The width if there is no terminal. */
+const USUAL_WIDTH = 100;
 
 const EXIT_FAILED = 1;
 
@@ -276,4 +285,134 @@ function tallyOf(result: RunResult): Tally {
 
 function drawSeed(): number {
   return crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
+}
+
+/**
+ * `drafty sim --jobs`: shares the seeds of a campaign among several processes of this program.
+ *
+ * They are processes and not threads, because a program that is built into one file has no module that a thread could
+ * begin with. Each runs long enough for its code to become fast, and ends with this process: a signal from the terminal
+ * reaches all of them, and a process that is left alone ends when it cannot report its next seed.
+ *
+ * Runs the seeds, and calls `ended` for each: in order within each share, and among them as they come.
+ */
+async function runShared(options: SimOptions, ended: (outcome: Outcome) => void): Promise<void> {
+  const children = sharesOf(options).map((args) => {
+    const { program, args: all } = selfCommand(args);
+    return new Deno.Command(program, { args: [...all], stdin: "null", stdout: "piped" }).spawn();
+  });
+  const end = () => killAll(children.map(({ pid }) => pid), "SIGKILL");
+  using _ending = beforeSignalsEnd(end);
+  try {
+    await Promise.all(children.map((child) => follow(child, ended)));
+  } finally {
+    end();
+  }
+}
+
+/** The arguments of each process: seeds that follow each other. */
+function sharesOf(options: SimOptions): string[][] {
+  const { firstSeed, seeds, jobs } = options;
+  const common = ["sim", "--each", ...argumentsOfRun(options)];
+  return Array.from({ length: jobs }, (_, job) => {
+    const [from, upTo] = [job, job + 1].map((place) => Math.floor(place * seeds / jobs)) as [number, number];
+    return [...common, "--seed", `${firstSeed + from}`, "--seeds", `${upTo - from}`];
+  });
+}
+
+async function follow(child: Deno.ChildProcess, ended: (outcome: Outcome) => void): Promise<void> {
+  for await (const line of linesOf(child.stdout)) ended(JSON.parse(line));
+  const { code, signal } = await child.status;
+  // 1 says that a seed failed, and that has been told.
+  if (code > 1) throw new Error(`a process of this campaign ended with ${signal ?? `exit code ${code}`}`);
+}
+
+// Tells a simulated scenario as a story. The scenario can have a known bug put back.
+
+/** Runs the chosen scenario on the first seed. */
+function play(scenario: Scenario, { firstSeed, mutant }: SimOptions): RunResult {
+  // A run with a bug continues after the first broken promise, to show the consequences.
+  const options = mutant === undefined ? {} : { mutant, goesOn: true };
+  return runScenario(scenario, firstSeed, { ...options, records: true });
+}
+
+/** The report on the run for people. */
+function playReport(scenario: Scenario, result: RunResult, options: SimOptions, io: CliIo): string {
+  const { mutant } = options;
+  const more = [
+    options.isInColumns ? "" : "side by side: --columns",
+    options.tracePath === undefined ? "every message: --trace FILE" : "",
+    result.failure === undefined ? "on many seeds: --seeds 100" : "",
+  ].filter((hint) => hint !== "");
+  return [
+    ...(mutant === undefined ? [] : [`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`]),
+    `scenario ${scenario.name}: ${scenario.says} (${scenario.source})`,
+    "",
+    ...tellingOf(result, result.failure, options, io, scenario),
+    ...(result.failure === undefined ? ["So it is: every promise has held."] : []),
+    "",
+    `More: ${more.join("; ")}`,
+    "",
+  ].join("\n");
+}
+
+/** A recorded run as a story, or as a table with a column for each node. */
+function tellingOf(
+  result: RunResult,
+  failure: Failure | undefined,
+  { isInColumns }: SimOptions,
+  io: CliIo,
+  lesson?: Lesson,
+): string[] {
+  if (!isInColumns) return storyOf(result, failure, lesson);
+  return columnsOf(result, failure, io.columns ?? USUAL_WIDTH, lesson);
+}
+
+/** Saves all events of a recorded run. */
+function saveTrace(path: string, { lines, traceHash }: RunResult, io: CliIo): void {
+  const text = [...sentencesOfTrace(lines), `trace hash ${traceHash}`].join("\n") + "\n";
+  if (path === "-") io.out(text);
+  else io.save(path, new TextEncoder().encode(text));
+}
+
+/**
+ * Makes a failing run smaller and shows the progress. Ctrl-C ends the search, and the smallest run so far is told.
+ */
+async function shrunk(
+  options: RunOptions,
+  failed: RunResult,
+  io: CliIo,
+  isQuiet: boolean,
+): Promise<Shrunk> {
+  using impatience = new Impatience();
+  const breathe = createYielder();
+  const steps = shrinking(options, failed);
+  let step = steps.next();
+  if (step.done === true) return step.value;
+  using progress = new Progress(io, { total: step.value.maxRuns, quiet: isQuiet });
+  while (step.done !== true) {
+    const { runs, faultsLeft } = step.value;
+    progress.update(runs, `making it small: ${faultsLeft} faults left; Ctrl-C tells it as it is`);
+    await breathe();
+    step = steps.next(impatience.isShown ? "enough" : undefined);
+  }
+  progress.stop();
+  return step.value;
+}
+
+/** Listens for Ctrl-C. The second one ends the process, as always. */
+class Impatience implements Disposable {
+  isShown = false;
+  readonly #listener = () => {
+    if (this.isShown) Deno.exit(EXIT_INTERRUPTED);
+    this.isShown = true;
+  };
+
+  constructor() {
+    Deno.addSignalListener("SIGINT", this.#listener);
+  }
+
+  [Symbol.dispose](): void {
+    Deno.removeSignalListener("SIGINT", this.#listener);
+  }
 }

@@ -11,16 +11,21 @@
  *
  * @module
  */
-import type { SecureContext, TLSSocket } from "node:tls";
+import type { X509Certificate } from "node:crypto";
 import type { Server } from "node:net";
-import { type CertifiedName, genuineCertificate, nameInCertificate } from "../../../../packraft/mod.ts";
-import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream, Proof } from "../../../node/platform.ts";
+import type { SecureContext, TLSSocket } from "node:tls";
+import {
+  type CertifiedName,
+  genuineCertificate,
+  isIssuedBy,
+  nameInCertificate,
+} from "../../../../packraft/mod.ts";
 import { NO_CERTIFICATE } from "../../../node/net/certificate_policy.ts";
+import type { ByteStream, Proof } from "../../../node/platform.ts";
+import type { Traffic } from "../../../observability/metrics/mod.ts";
+import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
 import { certificatesIn, type Credentials, lastEndMsOf } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
-import { ProvenConnections } from "./authenticated_connections.ts";
-import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
 
 /** Loaded with this file, which only a node with TLS needs: no command should wait for it. */
 const { connect, createSecureContext, createServer } = await import("node:tls");
@@ -139,4 +144,31 @@ function unfitnessOf(name: CertifiedName | undefined): string {
   }
   return "its certificate is from a trusted authority, but not fit for a node: it has to be for both servers and " +
     "clients, be no authority itself, and not be signed with SHA-1";
+}
+
+/**
+ * The open connections whose other side has shown a valid certificate. A handshake checks it once, and a connection may
+ * last for months. Without this, whoever has stolen a key would keep a connection after the authority was changed.
+ * And a leader whose certificate has ended would go on leading, though no client can reach it.
+ */
+class ProvenConnections {
+  readonly #open = new Map<TLSSocket, { readonly certificate: X509Certificate; readonly endsMs: number }>();
+
+  add(socket: TLSSocket, certificate: X509Certificate, authorityEndsMs: number): void {
+    const endsMs = Math.min(Date.parse(certificate.validTo), authorityEndsMs);
+    this.#open.set(socket, { certificate, endsMs });
+    socket.once("close", () => this.#open.delete(socket));
+  }
+
+  /** Closes those whose certificate has ended, or its authority. */
+  closeEnded(nowMs: number): void {
+    for (const [socket, { endsMs }] of this.#open) if (endsMs < nowMs) socket.destroy();
+  }
+
+  /** Closes those whose certificate is not from one of these authorities. */
+  closeUntrusted(authorities: readonly X509Certificate[]): void {
+    for (const [socket, { certificate }] of this.#open) {
+      if (!isIssuedBy(certificate, authorities)) socket.destroy();
+    }
+  }
 }

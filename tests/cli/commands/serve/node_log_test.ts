@@ -1,7 +1,7 @@
 /** What a node logs for programs, and how much of it. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
-import { nodeLogOf, Verbosity } from "../../../../src/cli/commands/serve/node_log.ts";
+import { nodeLogOf, Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
 import { detailsOfEvent } from "../../../../src/observability/console/mod.ts";
 import { TroubleLog } from "../../../../src/node/mod.ts";
 import { lineLog } from "../../../../src/platform/deno/mod.ts";

@@ -1,9 +1,15 @@
 import { assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import type { AcceptingPort } from "../../../../src/platform/deno/net/accepting_port.ts";
-import { closePorts, ListenError, listenOn, openPorts } from "../../../../src/platform/deno/net/listen.ts";
+import {
+  closePorts,
+  ListenError,
+  listenOn,
+  openPorts,
+  portWarning,
+  rangesOf,
+} from "../../../../src/platform/deno/net/listen.ts";
 import { LuidSource } from "../../../../src/node/luids.ts";
-import { portWarning, rangesOf } from "../../../../src/platform/deno/net/ephemeral_ports.ts";
 import { HOST, testOnLoopback, until } from "../../../node/loopback.ts";
 import { redact } from "../../../node/redact.ts";
 import { goldenFile } from "../../../../tools/golden.ts";

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { Pace } from "../../../../../src/cli/commands/bench/load/rate_limiter.ts";
+import { Pace } from "../../../../../src/cli/commands/bench/load/load.ts";
 
 Deno.test("Pace spreads turns evenly, whoever takes them", () => {
   const pace = new Pace(100, 5_000);
