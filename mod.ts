@@ -14,7 +14,7 @@
 import type { RunningNode, ServingOptions } from "./node.ts";
 
 export * from "./src/client/public.ts";
-export * from "./src/config/mod.ts";
+export * from "./src/config/public.ts";
 export { VERSION } from "./src/version.ts";
 export type * from "./node.ts";
 

@@ -13,7 +13,7 @@
  */
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export type { ServerAddress, TlsOptions } from "./src/client/public.ts";
-export * from "./src/config/mod.ts";
+export * from "./src/config/public.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";
 export { type JoinOptions, type ServingOptions, startNode } from "./src/server/mod.ts";

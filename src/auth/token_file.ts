@@ -20,8 +20,7 @@
  * @module
  */
 import { MAX_IDENTITY_NAME_BYTES, MAX_KEY_BYTES, MAX_SPACE_NAME_BYTES } from "../../packraft/mod.ts";
-import type { Table } from "../config/fields.ts";
-import { tomlRoot } from "../config/toml_root.ts";
+import { type Table, tomlRoot } from "../config/mod.ts";
 import { encodeTupleKey, type KeyPart } from "../encodings/mod.ts";
 import type { Grant } from "./access_policy.ts";
 import { haveSameRights, ROLES, type Scope } from "./identity.ts";

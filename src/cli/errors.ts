@@ -4,14 +4,14 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
-import type { ClientError, ClientErrorCode } from "../client/errors.ts";
-import type { ConfigErrorCode } from "../config/errors.ts";
+import type { ClientError, ClientErrorCode } from "../client/mod.ts";
+import type { ConfigErrorCode } from "../config/mod.ts";
 import { withoutTokens } from "../config/secrets.ts";
 import type { MachineErrorCode } from "../state_machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
 import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../platform/deno/mod.ts";
 import type { ReplicaErrorCode } from "../replica/mod.ts";
-import type { StorageErrorCode } from "../storage/errors.ts";
+import type { StorageErrorCode } from "../storage/mod.ts";
 import { hintOf } from "./hints.ts";
 import { jsonLine } from "./formats/json.ts";
 import { printable } from "./formats/render.ts";

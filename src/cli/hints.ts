@@ -10,19 +10,14 @@ import type {
   RejectedError,
   RequestError,
   UnauthenticatedError,
-} from "../client/errors.ts";
-import type { ConfigError } from "../config/errors.ts";
+} from "../client/mod.ts";
+import type { ConfigError } from "../config/mod.ts";
 import { type ClusterNotice, formatBestDirectory, plainAdviceOf } from "../diagnostics/explain/advice.ts";
 import { forCount, nodeList } from "../diagnostics/explain/phrases.ts";
 import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import type { ListenError } from "../platform/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
-import type {
-  CorruptLogError,
-  DataDirectoryError,
-  IdentityError,
-  StorageIoError,
-} from "../storage/errors.ts";
+import type { CorruptLogError, DataDirectoryError, IdentityError, StorageIoError } from "../storage/mod.ts";
 import {
   type FileSystemErrorCode,
   isShortage,

@@ -46,3 +46,13 @@ export type {
   Watch,
   WriteObstacle,
 } from "../../packraft/mod.ts";
+export { LAST_DATE_MS } from "./store/entry.ts";
+export { checkedDatabase, encodedValue, keyBytes } from "./store/keys.ts";
+export { refusedBy } from "./store/rejections.ts";
+export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
+export { pause } from "./store/pause.ts";
+export { versionToCheck } from "./store/atomic_operation.ts";
+export { RequestProgress } from "./routing/retry_policy.ts";
+export type { EventPlatform } from "./transport/event_platform.ts";
+export { Caller } from "./routing/caller.ts";
+export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/drafty_error.ts";
+import { DraftyError } from "../../packraft/mod.ts";
 
 /** The codes of a {@linkcode ConfigError}. */
 export type ConfigErrorCode =

@@ -1,12 +1,9 @@
 /**
- * The configuration of a cluster: `cluster.toml`, read and checked.
+ * The configuration as the rest of drafty uses it: the public API (`public.ts`) plus internal helpers.
  *
  * @module
  */
-export { type ClusterConfig, type NodeAddress, nodeAddress, type TlsConfig } from "./cluster_config.ts";
-export { ConfigError, type ConfigErrorCode, type ConfigPlace } from "./errors.ts";
-export { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
-export { DEFAULT_LIMITS, type Limits } from "./limits.ts";
-export { DEFAULT_CONFIG_PATH, defaultClusterConfig, loadClusterConfig } from "./load.ts";
-export { MAX_NODE_ID } from "../../packraft/limits.ts";
-export { MAX_NODES, parseClusterConfig } from "./parse.ts";
+export * from "./public.ts";
+export type { Table } from "./fields.ts";
+export { tomlRoot } from "./toml_root.ts";
+export { LEAST_MEMORY_BYTES } from "./limits.ts";

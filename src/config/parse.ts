@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_NODE_ID } from "../../packraft/limits.ts";
+import { MAX_NODE_ID } from "../../packraft/mod.ts";
 import { plainHostOf } from "./addresses/host_normalization.ts";
 import { isAnyAddress } from "./addresses/wildcard_address.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";

@@ -17,3 +17,4 @@ export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
 export { formatV8AsJson, previewV8 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeV8 } from "./v8_writer.ts";
+export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { type AccessPolicy, ANYBODY, bearerTokenIn, type Identity } from "../auth/mod.ts";
-import { isLoopback } from "../node/net/addresses.ts";
+import { isLoopback } from "../node/mod.ts";
 
 /** Headers that a proxy adds. The request then comes from another machine, even if the proxy is on this one. */
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];

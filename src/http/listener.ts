@@ -6,9 +6,8 @@
  */
 import { DEFAULT_LIMITS } from "../config/mod.ts";
 import type { ShareReport } from "../observability/metrics/mod.ts";
-import type { ConnectionCounts } from "../node/net/connection_table.ts";
-import { memorySharesOf } from "../node/net/memory_pools.ts";
-import { within } from "../platform/deno/timeout.ts";
+import { type ConnectionCounts, memorySharesOf } from "../node/mod.ts";
+import { within } from "../platform/deno/mod.ts";
 import { HttpConnections, type HttpConnectionsOptions } from "./transport/connections.ts";
 import type { Exchange } from "./exchange.ts";
 

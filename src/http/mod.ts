@@ -12,3 +12,8 @@ export { DatabaseMetrics, type FigureSource, metricsRoutes } from "./admin/metri
 export { Refusal } from "./http_error.ts";
 export { type Audience, limitConcurrency, type Route, sentence, type Visit } from "./route.ts";
 export { statusRoute } from "./admin/status.ts";
+export { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "./server.ts";
+export { RELAY_HOST } from "./transport/socket_pairs.ts";
+export type { Channel } from "./worker/rpc.ts";
+export { serveDoor } from "./worker/http_side.ts";
+export { openDoorIn } from "./worker/node_side.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Exchange } from "./exchange.ts";
-import { Semaphore } from "../node/net/semaphore.ts";
+import { Semaphore } from "../node/mod.ts";
 
 /** A request, and what the port knows of it already. */
 export interface Visit {

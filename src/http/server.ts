@@ -8,9 +8,7 @@
 import type { AccessPolicy } from "../auth/mod.ts";
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import type { ClusterAdviser } from "../diagnostics/explain/advice.ts";
-import { fetchReport, MAX_WAIT_MS } from "../diagnostics/explain/cluster_reports.ts";
-import { clusterStatuses } from "../diagnostics/explain/node_status.ts";
+import { type ClusterAdviser, clusterStatuses, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import {
   type LocalConnection,
   type Log,
@@ -18,20 +16,15 @@ import {
   type NodeCertificate,
   TroubleLog,
 } from "../node/mod.ts";
-import { listenErrorOf } from "../platform/deno/net/listen.ts";
-import { machineBytes } from "../platform/deno/mod.ts";
+import { listenErrorOf, machineBytes } from "../platform/deno/mod.ts";
 import { Callers } from "./authenticator.ts";
-import {
-  AccessGuard,
-  DatabaseMetrics,
-  type FigureSource,
-  FrontDoor,
-  healthRoutes,
-  HttpListener,
-  limitConcurrency,
-  metricsRoutes,
-  statusRoute,
-} from "./mod.ts";
+import { AccessGuard } from "./guard.ts";
+import { DatabaseMetrics, type FigureSource, metricsRoutes } from "./admin/metrics.ts";
+import { FrontDoor } from "./router.ts";
+import { healthRoutes } from "./admin/health.ts";
+import { HttpListener } from "./listener.ts";
+import { limitConcurrency } from "./route.ts";
+import { statusRoute } from "./admin/status.ts";
 import { ClusterStore } from "./kv_connect/cluster_store.ts";
 import { databaseIdOf, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
 import { pageOf } from "./ui/mod.ts";

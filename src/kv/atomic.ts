@@ -4,12 +4,13 @@
  *
  * @module
  */
-import { compareBytes, isBetween } from "../../packraft/bytes/byte_order.ts";
 import {
   type Atomic,
   type AtomicResult,
   ByteWriter,
   type Check,
+  compareBytes,
+  isBetween,
   KEY,
   MAX_DELETED_PAIRS,
   MAX_FAILED_CHECKS,

@@ -4,8 +4,7 @@
  *
  * @module
  */
-import type { EntryPlace, LoggedTime } from "../state_machine/mod.ts";
-import { mixed, scrambled } from "../state_machine/digests.ts";
+import { type EntryPlace, type LoggedTime, mixed, scrambled } from "../state_machine/mod.ts";
 import { type ExpiryCutoff, Leases, type Moment } from "./expiry/leases.ts";
 import type { OldData } from "./engine/retained_data.ts";
 import type { PairEnd, PairEnds } from "./expiry/key_expiry.ts";

@@ -33,29 +33,24 @@ import {
   Narrator,
   Sightings,
 } from "../observability/console/mod.ts";
-import { namedEvent } from "../observability/log/log.ts";
-import { sentenceOfEvent } from "../observability/log/message_format.ts";
+import { namedEvent, sentenceOfEvent } from "../observability/mod.ts";
 import type { NodeInside } from "../observability/metrics/mod.ts";
 import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
   type Cluster,
+  type HostFacts,
   isSameCluster,
   machineOf,
-  STRANGER_NOTICE,
-  strangerMemoryMs,
-  Strangers,
-} from "../replica/foreign_nodes.ts";
-import {
-  type HostFacts,
   notFromHere,
   Replica,
   type ReplicaEvent,
   type ReplicaOptions,
+  STRANGER_NOTICE,
+  strangerMemoryMs,
+  Strangers,
 } from "../replica/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
-import type { DataDirectory } from "../storage/data_directory.ts";
-import type { DurableStorage } from "../storage/durable_storage.ts";
-import { describeDamage } from "../storage/errors.ts";
+import { type DataDirectory, describeDamage, type DurableStorage } from "../storage/mod.ts";
 import { type ClientAsker, ClientListener } from "./clients/client_listener.ts";
 import type { MakeReplica, NodeParts } from "./dependencies.ts";
 import { beginningOf, openDirectory, requireOwnMembers, storeOf } from "./lifecycle/bootstrap.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import type { CertifiedName } from "../../packraft/mod.ts";
-import type { FileSystem } from "../storage/file_system.ts";
+import type { FileSystem } from "../storage/mod.ts";
 
 /** The clock and the timers of a process. */
 export interface Timers {

@@ -36,7 +36,7 @@
  * @module
  */
 export * from "./types.ts";
-export { memberOf, withAddresses } from "./membership/configurations.ts";
+export { isNewer, memberOf, withAddresses } from "./membership/configurations.ts";
 export { ENTRY_OVERHEAD_BYTES } from "./log/entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
 export { hasOtherLevels } from "./membership/feature_levels.ts";
@@ -45,3 +45,5 @@ export { type Conflict, type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";
+export type { Entry, Member, MemberAddress, Recall } from "./types.ts";
+export { formatRoleReason, parseRoleReason } from "./role_reasons.ts";

@@ -10,8 +10,7 @@
  */
 import type { WriteObstacle } from "../../packraft/mod.ts";
 import type { Persist } from "../raft/mod.ts";
-import type { DurableStorage } from "../storage/durable_storage.ts";
-import { StorageBlockedError } from "../storage/errors.ts";
+import { type DurableStorage, StorageBlockedError } from "../storage/mod.ts";
 import type { ReplicaOutput } from "./options.ts";
 
 type DiskOutput = Pick<ReplicaOutput<unknown>, "tell" | "waitForDisk">;

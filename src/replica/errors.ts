@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/drafty_error.ts";
+import { DraftyError } from "../../packraft/mod.ts";
 import type { RaftEvent } from "../raft/mod.ts";
 
 export type ReplicaErrorCode = Divergence["kind"] | "otherMembers";

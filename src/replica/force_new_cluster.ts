@@ -15,13 +15,19 @@
  */
 import { allSinglesOf, type Configuration, RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
-import { DataDirectory } from "../storage/data_directory.ts";
-import { type Survey, surveyDirectory } from "../storage/directory_scan.ts";
-import { DataDirectoryError } from "../storage/errors.ts";
-import { type FileSystem, FileSystemError } from "../storage/file_system.ts";
-import { inspectDirectory, type Inspection } from "../storage/inspect.ts";
-import { LOCK_FILE_NAME } from "../storage/lock_file.ts";
-import { NO_POSITION, recoverLog } from "../storage/wal/recovery.ts";
+import {
+  DataDirectory,
+  DataDirectoryError,
+  type FileSystem,
+  FileSystemError,
+  inspectDirectory,
+  type Inspection,
+  LOCK_FILE_NAME,
+  NO_POSITION,
+  recoverLog,
+  type Survey,
+  surveyDirectory,
+} from "../storage/mod.ts";
 
 /** More than a cluster writes while one of its nodes does not hear of it. */
 export const SKIPPED_ENTRIES = RESTORE_VERSION_MARGIN;

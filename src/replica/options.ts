@@ -6,7 +6,7 @@
 import type { ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { Principal, ReplicatedState, WriteResult } from "../state_machine/mod.ts";
 import type { LogPosition, NodeId, RaftOptions } from "../raft/mod.ts";
-import type { DurableStorage } from "../storage/durable_storage.ts";
+import type { DurableStorage } from "../storage/mod.ts";
 import type { ReplicaEvent } from "./events.ts";
 import type { NewsStream } from "./requests/watch_stream.ts";
 import type { HostFacts } from "./requests/responses.ts";

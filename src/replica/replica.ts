@@ -39,7 +39,7 @@ import {
   withAddresses,
 } from "../raft/mod.ts";
 import { OutdatedProgramError, type ReplicatedState } from "../state_machine/mod.ts";
-import type { DurableStorage, EntriesRead } from "../storage/durable_storage.ts";
+import type { DurableStorage, EntriesRead } from "../storage/mod.ts";
 import { ApplyPace } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";

@@ -24,7 +24,7 @@ import {
   TroubleLog,
   uidOfDirectory,
 } from "../node/mod.ts";
-import { namedEvent } from "../observability/log/log.ts";
+import { namedEvent } from "../observability/mod.ts";
 import { DenoFileSystem } from "../platform/deno/mod.ts";
 
 const ATTEMPT = { timeoutMs: 2_000 };

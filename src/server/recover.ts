@@ -3,9 +3,7 @@
  *
  * @module
  */
-import { hasPast, storeOf } from "../node/lifecycle/bootstrap.ts";
-import type { NodeOptions } from "../node/node_options.ts";
-import { requireOptions } from "../node/lifecycle/option_validation.ts";
+import { hasPast, type NodeOptions, requireOptions, storeOf } from "../node/mod.ts";
 import {
   finishReplacing,
   prepareNewPath,
@@ -14,11 +12,17 @@ import {
   requireEntries,
   type Survivor,
   writeNewBeginning,
-} from "../replica/force_new_cluster.ts";
-import { directoryErrorOf, refuseLinkAsLock } from "../storage/data_directory.ts";
-import { CorruptLogError, DataDirectoryError, IdentityError } from "../storage/errors.ts";
-import { type FileSystem, FileSystemError } from "../storage/file_system.ts";
-import { DenoFileSystem } from "../platform/deno/fs/deno_file_system.ts";
+} from "../replica/mod.ts";
+import {
+  CorruptLogError,
+  DataDirectoryError,
+  directoryErrorOf,
+  type FileSystem,
+  FileSystemError,
+  IdentityError,
+  refuseLinkAsLock,
+} from "../storage/mod.ts";
+import { DenoFileSystem } from "../platform/deno/mod.ts";
 
 /** What {@linkcode recoverDirectory} needs. `machine` and `levels` are as for `startNode`; give a new machine. */
 export interface RecoveryOptions extends Pick<NodeOptions, "dataDirectory" | "machine" | "levels"> {

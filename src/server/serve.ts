@@ -7,8 +7,8 @@
 import type { AccessPolicy } from "../auth/mod.ts";
 import { nameOf } from "../client/mod.ts";
 import { type ClusterConfig, ConfigError } from "../config/mod.ts";
-import type { ClusterAdviser } from "../diagnostics/explain/advice.ts";
-import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/server.ts";
+import type { ClusterAdviser } from "../diagnostics/mod.ts";
+import { type Door, type NodeBehindDoor, type OpenDoor, openDoor } from "../http/mod.ts";
 import {
   type BareNode,
   directoryErrorOf,

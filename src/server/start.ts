@@ -5,18 +5,19 @@
  */
 import { offerNativeCrc32 } from "../../packraft/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import { LocalPort } from "../node/clients/local_port.ts";
-import { knownAddresses, type NodeAddresses } from "../node/lifecycle/node_addresses.ts";
-import type { Log } from "../node/mod.ts";
-import { isLoopback } from "../node/net/addresses.ts";
-import { Node } from "../node/node.ts";
-import type {
-  BareNode,
-  BareNodeOptions,
-  NodeCertificate,
-  NodeEnd,
-  NodeOptions,
-} from "../node/node_options.ts";
+import {
+  type BareNode,
+  type BareNodeOptions,
+  isLoopback,
+  knownAddresses,
+  LocalPort,
+  type Log,
+  Node,
+  type NodeAddresses,
+  type NodeCertificate,
+  type NodeEnd,
+  type NodeOptions,
+} from "../node/mod.ts";
 import {
   familiesOf,
   familiesOfTraffic,
@@ -28,19 +29,20 @@ import {
   paceReportsOf,
   TracedReplica,
 } from "../observability/metrics/mod.ts";
-import { DenoPlatform } from "../platform/deno/deno_platform.ts";
-import { denoTracer } from "../platform/deno/deno_tracer.ts";
-import { holderOf } from "../platform/deno/fs/deno_file_system.ts";
-import { hostFactsOf, machineBytes } from "../platform/deno/host_info.ts";
-import { lineLog } from "../platform/deno/line_log.ts";
-import { systemLookup } from "../platform/deno/net/host_names.ts";
 import {
   closePorts,
+  DenoPlatform,
+  denoTracer,
+  holderOf,
+  hostFactsOf,
+  lineLog,
   ListenError,
+  machineBytes,
   type OpenPorts,
   openPorts,
   PortInUseError,
-} from "../platform/deno/net/listen.ts";
+  systemLookup,
+} from "../platform/deno/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 
 /**

@@ -5,10 +5,9 @@
  */
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import type { Store } from "../kv/mod.ts";
-import { DataDirectory } from "../storage/data_directory.ts";
-import type { DurableStorage } from "../storage/durable_storage.ts";
+import { DataDirectory, type DurableStorage } from "../storage/mod.ts";
 import type { Configuration, Member, MemberAddress, MembershipCodec, NodeId } from "../raft/mod.ts";
-import type { SimDisk } from "../platform/virtual/disk.ts";
+import type { SimDisk } from "../platform/virtual/mod.ts";
 
 export const MEMBERSHIP_CODEC: MembershipCodec = { encode: encodeMembership, decode: decodeMembership };
 

@@ -6,15 +6,15 @@
 import { encodePacket } from "../../packraft/mod.ts";
 import { defaultClusterConfig } from "../config/mod.ts";
 import { Store } from "../kv/mod.ts";
-import type { MakeReplica } from "../node/dependencies.ts";
-import { Node } from "../node/node.ts";
-import type { NodeEnd, NodeOptions } from "../node/node_options.ts";
-import type { Proof } from "../node/platform.ts";
-import { type DiskOperation, SimDisk } from "../platform/virtual/disk.ts";
-import type { LocalClock } from "../platform/virtual/local_clock.ts";
-import { Process } from "../platform/virtual/process.ts";
-import type { Random } from "../platform/virtual/random.ts";
-import { Stream } from "../platform/virtual/stream.ts";
+import { type MakeReplica, Node, type NodeEnd, type NodeOptions, type Proof } from "../node/mod.ts";
+import {
+  type DiskOperation,
+  type LocalClock,
+  Process,
+  type Random,
+  SimDisk,
+  Stream,
+} from "../platform/virtual/mod.ts";
 import {
   type Configuration,
   lastIndexAfter,
@@ -24,11 +24,8 @@ import {
   type Recovered,
   type WishedRole,
 } from "../raft/mod.ts";
-import { DivergedError, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
-import { NO_HOST } from "../replica/requests/responses.ts";
-import { DataDirectory } from "../storage/data_directory.ts";
-import { StorageError } from "../storage/errors.ts";
-import { FileSystemError } from "../storage/file_system.ts";
+import { DivergedError, NO_HOST, type ReplicaEvent, type ReplicaOptions } from "../replica/mod.ts";
+import { DataDirectory, FileSystemError, StorageError } from "../storage/mod.ts";
 import { addressAt, beginDirectory, beginningOf, firstPort, openDirectory } from "./bootstrap.ts";
 import { WatchedReplica } from "./checkers/instrumented_replica.ts";
 import { WatchedStorage } from "./checkers/instrumented_storage.ts";

@@ -4,8 +4,7 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../packraft/mod.ts";
-import type { EventQueue } from "../platform/virtual/event_queue.ts";
-import type { Streams } from "../platform/virtual/streams.ts";
+import type { EventQueue, Streams } from "../platform/virtual/mod.ts";
 import type { NodeId } from "../raft/mod.ts";
 import type { ReplicaEvent } from "../replica/mod.ts";
 import type { Checker } from "./checkers/checker.ts";

@@ -5,14 +5,12 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
-import type { RequestProgress } from "../client/routing/retry_policy.ts";
-import type { EventPlatform } from "../client/transport/event_platform.ts";
+import type { EventPlatform, RequestProgress } from "../client/mod.ts";
 import type { Store } from "../kv/mod.ts";
-import type { ClientAsker } from "../node/clients/client_listener.ts";
-import type { ByteStream, Platform } from "../node/platform.ts";
+import type { ByteStream, ClientAsker, Platform } from "../node/mod.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../raft/mod.ts";
 import type { Replica } from "../replica/mod.ts";
-import type { SimDisk } from "../platform/virtual/disk.ts";
+import type { SimDisk } from "../platform/virtual/mod.ts";
 import type { SettingsOverride } from "./settings.ts";
 
 /** A simulated cluster runs the key-value store. */

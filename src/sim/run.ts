@@ -11,7 +11,7 @@ import { checkLinearizability, describeViolation } from "./linearizability/linea
 import { isMajority } from "./faults/membership.ts";
 import type { Mutant } from "./mutant.ts";
 import { logsOf, type NodeLog } from "./report/node_logs.ts";
-import { Random } from "../platform/virtual/random.ts";
+import { Random } from "../platform/virtual/mod.ts";
 import { type Settings, settingsOf, type SettingsOverride } from "./settings.ts";
 import type { TraceLine } from "./report/trace.ts";
 import { Violation } from "./checkers/violation.ts";

@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { type NetworkDials } from "../platform/virtual/network.ts";
-import { Random } from "../platform/virtual/random.ts";
+import { type NetworkDials, Random } from "../platform/virtual/mod.ts";
 
 /** How often, in occurrences per minute of simulated time over the whole cluster, each fault strikes. */
 export interface FaultRates {

@@ -10,15 +10,19 @@ import {
   sentenceOfPeerMessage,
   sentenceOfRequest,
   sentenceOfResponse,
-} from "../observability/log/message_format.ts";
-import { SimDisk } from "../platform/virtual/disk.ts";
-import { EventQueue } from "../platform/virtual/event_queue.ts";
-import { LocalClock } from "../platform/virtual/local_clock.ts";
-import { CALM_NETWORK, type End, Network } from "../platform/virtual/network.ts";
-import { Process } from "../platform/virtual/process.ts";
-import { Random } from "../platform/virtual/random.ts";
-import { Streams } from "../platform/virtual/streams.ts";
-import { WallClock } from "../platform/virtual/wall_clock.ts";
+} from "../observability/mod.ts";
+import {
+  CALM_NETWORK,
+  type End,
+  EventQueue,
+  LocalClock,
+  Network,
+  Process,
+  Random,
+  SimDisk,
+  Streams,
+  WallClock,
+} from "../platform/virtual/mod.ts";
 import type { Configuration, NodeId } from "../raft/mod.ts";
 import { type ReplicaEvent } from "../replica/mod.ts";
 import { addressAt, beginningOf } from "./bootstrap.ts";

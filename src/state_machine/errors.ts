@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/drafty_error.ts";
+import { DraftyError } from "../../packraft/mod.ts";
 
 export type MachineErrorCode = "brokenMachine" | "otherLevels" | "outdatedProgram";
 

@@ -14,13 +14,13 @@
  */
 import { wordAt } from "../../packraft/bytes/byte_reader.ts";
 import {
+  bool,
   ByteReader,
   type ByteWriter,
   CLIENT_ID_BYTES,
   type Entry,
   MAX_IDENTITY_NAME_BYTES,
 } from "../../packraft/mod.ts";
-import { bool } from "../../packraft/schema.ts";
 import { digestOf, mixed, mixText } from "./digests.ts";
 import type { Principal } from "./state_machine.ts";
 

@@ -5,7 +5,7 @@
  */
 export { checkedLength, inPages, MAX_PAGE_ITEMS, MAX_SHORT_ANSWER_BYTES, PAUSE } from "./response_pages.ts";
 export { dueOf, passTimeAtOnce, restoreAtOnce } from "./checked_calls.ts";
-export { digestOf } from "./digests.ts";
+export { digestOf, mixed, mixText, scrambled } from "./digests.ts";
 export {
   MachineError,
   type MachineErrorCode,

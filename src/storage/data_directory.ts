@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { LogPosition, Persist, Recovered } from "../raft/types.ts";
+import type { LogPosition, Persist, Recovered } from "../raft/mod.ts";
 import {
   openDirectory,
   type OpenedDirectory,

@@ -12,9 +12,7 @@
  *
  * @module
  */
-import { isNewer } from "../raft/membership/configurations.ts";
-import { lastIndexAfter } from "../raft/log/entry_span.ts";
-import type { LogPosition, Recall, Recovered } from "../raft/types.ts";
+import { isNewer, lastIndexAfter, type LogPosition, type Recall, type Recovered } from "../raft/mod.ts";
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./wal/recovery.ts";
 import {
   checkOwner,

@@ -4,7 +4,7 @@
  * @module
  */
 import { decodeMembership, KEY_VALUE_NAME } from "../../packraft/mod.ts";
-import type { Entry } from "../raft/types.ts";
+import type { Entry } from "../raft/mod.ts";
 import { DataDirectoryError, IdentityError } from "./errors.ts";
 import { type DecodedHeader, FILE_HEADER_BYTES, type FileOwner, FORMAT_VERSION } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";

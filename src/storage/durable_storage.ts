@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { MAX_PAGE_BYTES } from "../../packraft/limits.ts";
-import type { Entry, LogPosition, Persist, Recovered } from "../raft/types.ts";
+import { MAX_PAGE_BYTES } from "../../packraft/mod.ts";
+import type { Entry, LogPosition, Persist, Recovered } from "../raft/mod.ts";
 
 export { MAX_PAGE_BYTES };
 

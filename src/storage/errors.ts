@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
+import { DraftyError, type Fault } from "../../packraft/mod.ts";
 import {
   FileSystemError,
   type FileSystemErrorCode,

@@ -17,15 +17,15 @@
  *
  * @module
  */
-import { ByteReader } from "../../packraft/bytes/byte_reader.ts";
-import { ByteWriter } from "../../packraft/bytes/byte_writer.ts";
-import { crc32 } from "../../packraft/bytes/crc32.ts";
-import { PackraftError } from "../../packraft/errors.ts";
 import {
+  ByteReader,
+  ByteWriter,
+  crc32,
   MAX_CLUSTER_ID_BYTES,
   MAX_CLUSTER_UID_BYTES,
   MAX_MACHINE_NAME_BYTES,
-} from "../../packraft/limits.ts";
+  PackraftError,
+} from "../../packraft/mod.ts";
 
 /** The version that this build writes, and the only one that it reads. */
 export const FORMAT_VERSION = 5;

@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { decodeMembership } from "../../packraft/messages/member_list.ts";
-import { lastIndexAfter, lastIndexOf } from "../raft/log/entry_span.ts";
-import type { Entry, Recall } from "../raft/types.ts";
+import { decodeMembership } from "../../packraft/mod.ts";
+import { type Entry, lastIndexAfter, lastIndexOf, type Recall } from "../raft/mod.ts";
 import { modeProblemOf } from "./data_directory.ts";
 import { findChain } from "./wal/segment_chain.ts";
 import { type RecoveredLog, recoverLog, type Tear } from "./wal/recovery.ts";

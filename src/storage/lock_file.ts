@@ -18,7 +18,7 @@
  *
  * @module
  */
-import { crc32 } from "../../packraft/bytes/crc32.ts";
+import { crc32 } from "../../packraft/mod.ts";
 import { FileSystemError, isShortage, type LogTails } from "./file_system.ts";
 
 /** The file that `FileSystem.lock` keeps in a directory. */

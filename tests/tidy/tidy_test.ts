@@ -224,6 +224,51 @@ tidyTest("imports point downwards only", () => {
   assertEquals(wrong, []);
 });
 
+/** Imports that may bypass `mod.ts`, as path prefixes. */
+const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly string[] }[] = [
+  // The npm package ships this file without the rest of the platform.
+  { from: "src/client/", to: ["src/platform/deno/workarounds/node_sockets.ts"] },
+  // Mutants patch internals.
+  { from: "src/sim/mutants/", to: ["src/"] },
+  // packraft/mod.ts is public API, and some byte helpers are not.
+  { from: "src/", to: ["packraft/bytes/byte_order.ts", "packraft/bytes/byte_reader.ts"] },
+  // These load node:crypto and node:tls when imported, which only TLS users should pay for.
+  { from: "src/", to: ["src/platform/deno/tls/credentials.ts", "src/platform/deno/tls/tls_transport.ts"] },
+  // Client commands use diagnostics and should not load Raft for it.
+  { from: "src/diagnostics/", to: ["src/raft/role_reasons.ts"] },
+  // Even `drafty help` loads these two files, and it needs no codecs.
+  { from: "src/storage/file_system.ts", to: ["packraft/drafty_error.ts"] },
+  { from: "src/platform/deno/deno_version.ts", to: ["packraft/drafty_error.ts"] },
+  // The CLI loads commands lazily. Going through mod.ts for these would load most of the server at startup.
+  {
+    from: "src/cli/",
+    to: [
+      "packraft/drafty_error.ts",
+      "packraft/limits.ts",
+      "src/config/secrets.ts",
+      "src/diagnostics/explain/advice.ts",
+      "src/diagnostics/explain/json.ts",
+      "src/diagnostics/explain/phrases.ts",
+      "src/observability/log/courtesy.ts",
+      "src/platform/deno/deno_version.ts",
+      "src/replica/foreign_nodes.ts",
+      "src/server/recover.ts",
+      "src/storage/file_system.ts",
+    ],
+  },
+];
+
+tidyTest("top-level folders import each other only through mod.ts", () => {
+  const wrong = sourceFiles(["src"]).flatMap((file) => {
+    const exempt = DIRECT_IMPORTS.filter(({ from }) => file.path.startsWith(from)).flatMap(({ to }) => to);
+    return relativeImportsOf(file)
+      .filter((target) => layerOf(target) !== layerOf(file.path) && target !== "src/version.ts")
+      .filter((target) => !target.endsWith("/mod.ts") && !exempt.some((prefix) => target.startsWith(prefix)))
+      .map((target) => `${file.path} imports ${target}`);
+  });
+  assertEquals(wrong, []);
+});
+
 tidyTest("every folder of src is in the table of layers", () => {
   const folders = [...Deno.readDirSync(new URL("src", ROOT))].filter((entry) => entry.isDirectory)
     .map((entry) => `src/${entry.name}`);

@@ -4,7 +4,7 @@
  * @module
  */
 import { prefixRangeOf } from "../../encodings/mod.ts";
-import { compareBytes } from "../../../packraft/bytes/byte_order.ts";
+import { compareBytes } from "../../../packraft/mod.ts";
 import { nextKey } from "../store/keys.ts";
 import { keyBytesOf } from "./entries.ts";
 import type { KvKey, KvListSelector } from "./types.ts";

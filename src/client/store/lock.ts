@@ -7,7 +7,13 @@
  *
  * @module
  */
-import { LOCK_DATABASE, type Range, type StoredPair, versionstampOf } from "../../../packraft/mod.ts";
+import {
+  compareBytes,
+  LOCK_DATABASE,
+  type Range,
+  type StoredPair,
+  versionstampOf,
+} from "../../../packraft/mod.ts";
 import { encodeTupleKey, prefixRangeOf } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
@@ -21,7 +27,6 @@ import {
 import { type CallOptions, checkedTimeout, kindOf } from "../options.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import type { StoreCalls } from "./calls.ts";
-import { compareBytes } from "../../../packraft/bytes/byte_order.ts";
 import { nextKey } from "./keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { AddressBook, Member, MemberAddress, NodeId, Obstacle } from "../../raft/types.ts";
+import type { AddressBook, Member, MemberAddress, NodeId, Obstacle } from "../../raft/mod.ts";
 import { isAnyAddress } from "./wildcard_address.ts";
 import { plainHostOf } from "./host_normalization.ts";
 

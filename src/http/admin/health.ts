@@ -7,8 +7,7 @@
  *
  * @module
  */
-import type { NodeReport } from "../../diagnostics/explain/cluster_reports.ts";
-import { unreadinessOf } from "../../diagnostics/explain/readiness.ts";
+import { type NodeReport, unreadinessOf } from "../../diagnostics/mod.ts";
 import { type Route, sentence } from "../route.ts";
 
 /** So long all who ask get the same report. Anybody may ask, and a thousand reports at once cost a leader its place. */

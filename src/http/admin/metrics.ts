@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { jsonFrom } from "../../diagnostics/explain/json.ts";
+import { jsonFrom } from "../../diagnostics/mod.ts";
 import {
   counter,
   type DoorCounts,

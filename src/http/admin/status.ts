@@ -4,8 +4,7 @@
  * @module
  */
 import { bearerTokenIn } from "../../auth/mod.ts";
-import { jsonFrom } from "../../diagnostics/explain/json.ts";
-import type { NodeStatus } from "../../diagnostics/explain/node_status.ts";
+import { jsonFrom, type NodeStatus } from "../../diagnostics/mod.ts";
 import type { Route } from "../route.ts";
 
 /** @param statuses asks all nodes, with the token of the visitor */

@@ -15,12 +15,12 @@ import {
   RequestError,
   RpcClient,
   type ServerAddress,
+  StoreCalls,
   UnauthenticatedError,
 } from "../../client/mod.ts";
-import { StoreCalls } from "../../client/store/calls.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../config/mod.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
-import { Refusal } from "../mod.ts";
+import { Semaphore } from "../../node/mod.ts";
+import { Refusal } from "../http_error.ts";
 import { badRequest } from "./rejections.ts";
 import { type ConnectStore, NotDoneError, PATIENCE_MS, UnknownOutcomeError } from "./store.ts";
 

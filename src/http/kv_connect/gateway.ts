@@ -9,22 +9,17 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { bearerTokenIn } from "../../auth/mod.ts";
 import type { Limits } from "../../config/mod.ts";
-import type { MemoryShares } from "../../node/mod.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
+import { type MemoryShares, Semaphore } from "../../node/mod.ts";
 import type { ShareReport } from "../../observability/metrics/mod.ts";
 import { isFromProxy } from "../authenticator.ts";
 import { BodyReader, type CountMore, REQUEST_BYTES } from "../limits/bodies.ts";
 import { FrameRoom } from "../limits/frame_budget.ts";
 import { OwedAnswer, OwedAnswers } from "../limits/pending_responses.ts";
 import { Writers } from "../limits/writers.ts";
-import {
-  type AnswerCounter,
-  type DatabaseMetrics,
-  type Databases,
-  type Exchange,
-  pathOf,
-  Refusal,
-} from "../mod.ts";
+import type { AnswerCounter, Exchange } from "../exchange.ts";
+import type { DatabaseMetrics } from "../admin/metrics.ts";
+import { type Databases, pathOf } from "../router.ts";
+import { Refusal } from "../http_error.ts";
 import { metadataFor } from "./metadata.ts";
 import { type Visitor, Visitors, type VisitorsOptions } from "./principals.ts";
 import { answerRead } from "./reads.ts";

@@ -7,7 +7,7 @@
 import { MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { bearerTokenIn, type Identity } from "../../auth/mod.ts";
 import type { CallerRequest, Callers } from "../authenticator.ts";
-import { Refusal } from "../mod.ts";
+import { Refusal } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
 import type { ConnectStore } from "./store.ts";
 import { Watches, type WatchLimits } from "./watches.ts";

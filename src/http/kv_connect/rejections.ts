@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Refusal } from "../mod.ts";
+import { Refusal } from "../http_error.ts";
 import { NotDoneError, UnknownOutcomeError } from "./store.ts";
 
 /** The request is invalid: the same request would fail again. */

@@ -7,11 +7,12 @@
  * @module
  */
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
-import type { Semaphore } from "../../node/net/semaphore.ts";
+import type { Semaphore } from "../../node/mod.ts";
 import { type FrameRoom, type Outlet, SHORT_FRAME_BYTES } from "../limits/frame_budget.ts";
 import { OwedAnswer, type OwedAnswers } from "../limits/pending_responses.ts";
 import type { Writers } from "../limits/writers.ts";
-import { type ClientLine, type Exchange, Refusal } from "../mod.ts";
+import type { ClientLine, Exchange } from "../exchange.ts";
+import { Refusal } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
 import { checkWatch } from "./limits.ts";
 import { decodedWatch } from "./messages.ts";

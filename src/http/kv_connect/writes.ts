@@ -4,9 +4,9 @@
  * @module
  */
 import type { Atomic, AtomicResult, Mutation as StoreMutation } from "../../../packraft/mod.ts";
-import { versionToCheck } from "../../client/store/atomic_operation.ts";
+import { versionToCheck } from "../../client/mod.ts";
 import type { CountMore } from "../limits/bodies.ts";
-import type { Refusal } from "../mod.ts";
+import type { Refusal } from "../http_error.ts";
 import { type Check, type Mutation, MutationType } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";
 import { decodedWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";

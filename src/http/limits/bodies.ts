@@ -5,7 +5,7 @@
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { Refusal } from "../mod.ts";
+import { Refusal } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 
 /** More than an atomic operation may have, so that the answer to a longer one can name the limit that it exceeds. */

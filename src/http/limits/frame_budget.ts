@@ -15,7 +15,7 @@
  *
  * @module
  */
-import type { ClientLine, Outflow } from "../mod.ts";
+import type { ClientLine, Outflow } from "../exchange.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 
 /** Deno takes this much of a stream at once in any case. Longer frames also count among the long answers. */

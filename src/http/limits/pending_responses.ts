@@ -14,7 +14,8 @@
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
-import { type ClientLine, Refusal } from "../mod.ts";
+import type { ClientLine } from "../exchange.ts";
+import { Refusal } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 import { PATIENCE_MS } from "../kv_connect/store.ts";
 import type { Writers } from "./writers.ts";

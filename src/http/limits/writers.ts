@@ -6,7 +6,8 @@
  *
  * @module
  */
-import { type ClientLine, Refusal } from "../mod.ts";
+import type { ClientLine } from "../exchange.ts";
+import { Refusal } from "../http_error.ts";
 import type { Clock } from "../kv_connect/clock.ts";
 import { refusalOf } from "../kv_connect/rejections.ts";
 

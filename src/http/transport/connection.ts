@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { TrackedConnection } from "../../node/net/tracked_connection.ts";
+import { TrackedConnection } from "../../node/mod.ts";
 import { HttpBacklog } from "./backlog.ts";
-import type { ConnectionServer } from "../../platform/deno/workarounds/http_server.ts";
+import type { ConnectionServer } from "../../platform/deno/mod.ts";
 import { type ClientSocket, Relay } from "./relay.ts";
 
 /** Deno does not tell when a short answer has left. So long after it was made, its connection makes room for no other. */

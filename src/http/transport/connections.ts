@@ -9,21 +9,22 @@
  */
 import type { Limits } from "../../config/mod.ts";
 import {
+  type AcceptFailure,
   type CloseKind,
   type ConnectionCounts,
   ConnectionTable,
   numbersFrom,
-} from "../../node/net/connection_table.ts";
-import type { AcceptFailure } from "../../node/platform.ts";
+} from "../../node/mod.ts";
 import type { ShareReport } from "../../observability/metrics/mod.ts";
-import { acceptAll, failureOf } from "../../platform/deno/net/accepting_port.ts";
-import { closeQuietly } from "../../platform/deno/net/socket_stream.ts";
 import {
+  acceptAll,
+  closeQuietly,
+  connectionServer,
+  failureOf,
   type SecureSocket,
   type ServerCertificate,
   TlsAcceptor,
-} from "../../platform/deno/tls/tls_acceptor.ts";
-import { connectionServer } from "../../platform/deno/workarounds/http_server.ts";
+} from "../../platform/deno/mod.ts";
 import type { ClientLine, Exchange } from "../exchange.ts";
 import { Refusal } from "../http_error.ts";
 import { sentence } from "../route.ts";

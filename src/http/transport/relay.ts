@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { closeQuietly } from "../../platform/deno/net/socket_stream.ts";
+import { closeQuietly } from "../../platform/deno/mod.ts";
 import type { NearEnd, SocketPairs } from "./socket_pairs.ts";
 
 /** The buffer of a direction begins small, for most connections are probes, watches or floods. It grows when it was full. */

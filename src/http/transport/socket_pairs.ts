@@ -6,10 +6,8 @@
  *
  * @module
  */
-import type { AcceptFailure } from "../../node/platform.ts";
-import { acceptAll } from "../../platform/deno/net/accepting_port.ts";
-import { ListenError } from "../../platform/deno/net/listen.ts";
-import { closeQuietly } from "../../platform/deno/net/socket_stream.ts";
+import type { AcceptFailure } from "../../node/mod.ts";
+import { acceptAll, closeQuietly, ListenError } from "../../platform/deno/mod.ts";
 
 /** The host of both ends. The system chooses the ports, so Deno has to allow all of them. */
 export const RELAY_HOST = "127.0.0.1";

@@ -8,10 +8,10 @@
  */
 import { bearerTokenIn } from "../../auth/mod.ts";
 import { type ClientPlatform, nameOf, type RpcClient } from "../../client/mod.ts";
-import type { ClusterAdviser } from "../../diagnostics/explain/advice.ts";
-import type { Target } from "../../diagnostics/explain/cluster_reports.ts";
+import type { ClusterAdviser, Target } from "../../diagnostics/mod.ts";
 import { ClusterWatcher, type Picture } from "../../diagnostics/overview/mod.ts";
-import { type AnswerCounter, limitConcurrency, type Route, sentence, type Visit } from "../mod.ts";
+import type { AnswerCounter } from "../exchange.ts";
+import { limitConcurrency, type Route, sentence, type Visit } from "../route.ts";
 import { type Asset, ASSETS, PAGE } from "./assets.ts";
 import { storeRoutes } from "./store_routes.ts";
 import { BadQuestion, clientFor, type Identify, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";

@@ -13,10 +13,11 @@ import {
   type Selector,
   StoreCalls,
 } from "../../client/mod.ts";
-import { textOf } from "../../diagnostics/explain/json.ts";
+import { textOf } from "../../diagnostics/mod.ts";
 import { previewV8, tupleIn } from "../../encodings/mod.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
-import { limitConcurrency, Refusal, type Route, type Visit } from "../mod.ts";
+import { Semaphore } from "../../node/mod.ts";
+import { limitConcurrency, type Route, type Visit } from "../route.ts";
+import { Refusal } from "../http_error.ts";
 import { BadQuestion, type Identify, routeFor, TIMEOUT_MS, type Way } from "./user_client.ts";
 
 /** A longer value is cut: the page is for looking, and a value may have a megabyte. */

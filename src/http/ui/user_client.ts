@@ -6,7 +6,9 @@
  */
 import { bearerTokenIn, type Identity } from "../../auth/mod.ts";
 import { ClientError, type ClientPlatform, RpcClient, type ServerAddress } from "../../client/mod.ts";
-import { type AnswerCounter, type Audience, Refusal, type Route, sentence, type Visit } from "../mod.ts";
+import type { AnswerCounter } from "../exchange.ts";
+import { type Audience, type Route, sentence, type Visit } from "../route.ts";
+import { Refusal } from "../http_error.ts";
 
 const DASHBOARD_HEADER = "x-drafty-page";
 const JSON_HEADERS = { "content-type": "application/json", "cache-control": "no-store" };

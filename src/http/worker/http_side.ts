@@ -4,9 +4,9 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../auth/mod.ts";
-import type { ClusterAdviser } from "../../diagnostics/explain/advice.ts";
-import { loadSha256 } from "../../platform/deno/token_access.ts";
-import { Refusal } from "../mod.ts";
+import type { ClusterAdviser } from "../../diagnostics/mod.ts";
+import { loadSha256 } from "../../platform/deno/mod.ts";
+import { Refusal } from "../http_error.ts";
 import { type Door, type NodeBehindDoor, openDoor } from "../server.ts";
 import type { DoorFunctions, NodeFunctions, Pem } from "./contract.ts";
 import { Pipes } from "./pipes.ts";

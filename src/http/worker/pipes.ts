@@ -6,9 +6,7 @@
  *
  * @module
  */
-import { ConnectionClosedError } from "../../node/errors.ts";
-import type { LocalConnection } from "../../node/mod.ts";
-import { UnreadBytes } from "../../node/net/receive_buffer.ts";
+import { ConnectionClosedError, type LocalConnection, UnreadBytes } from "../../node/mod.ts";
 
 export const WINDOW_BYTES = 256 * 1024;
 const COPY_BYTES = 64 * 1024;

@@ -5,7 +5,7 @@
  * @module
  */
 import { MAX_SPACES } from "../../../packraft/mod.ts";
-import { digestOf } from "../../state_machine/digests.ts";
+import { digestOf } from "../../state_machine/mod.ts";
 import { copyBytesOf } from "./read_views.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
 import type { OldData } from "./retained_data.ts";

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { digestOf, mixed, scrambled } from "../../state_machine/digests.ts";
+import { digestOf, mixed, scrambled } from "../../state_machine/mod.ts";
 import type { EndSpec, PairEnd } from "../expiry/key_expiry.ts";
 import { Slab } from "./slab.ts";
 

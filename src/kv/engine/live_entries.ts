@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isBetween } from "../../../packraft/bytes/byte_order.ts";
+import { isBetween } from "../../../packraft/mod.ts";
 import type { Moment } from "../expiry/leases.ts";
 import type { PairStore, Part, SeenPair } from "./entry_store.ts";
 

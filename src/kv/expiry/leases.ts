@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { mixed, mixText, scrambled } from "../../state_machine/digests.ts";
+import { mixed, mixText, scrambled } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 
 /**

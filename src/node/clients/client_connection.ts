@@ -11,10 +11,9 @@ import { appendPacket, type ByteWriter, type ClientResponse } from "../../../pac
 import { ANYBODY, type Credentials, type Identity, OWN_PROCESS } from "../../auth/mod.ts";
 import { type AnswerBuffers, free } from "./response_buffers.ts";
 import type { Semaphore } from "../net/semaphore.ts";
-import type { Limits } from "../../config/limits.ts";
+import type { Limits } from "../../config/mod.ts";
 import type { Principal } from "../../state_machine/mod.ts";
-import type { NewsStream } from "../../replica/mod.ts";
-import type { Cluster } from "../../replica/foreign_nodes.ts";
+import type { Cluster, NewsStream } from "../../replica/mod.ts";
 import type { LongReaders } from "./slow_readers.ts";
 import type { ByteStream, Timers } from "../platform.ts";
 import { Subscriptions } from "./subscriptions.ts";

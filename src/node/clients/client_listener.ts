@@ -11,11 +11,10 @@ import {
   pairBytesOf,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, OWN_PROCESS } from "../../auth/mod.ts";
-import type { Limits } from "../../config/limits.ts";
+import type { Limits } from "../../config/mod.ts";
 import { estimateOf, MAX_SHORT_ANSWER_BYTES, type Principal } from "../../state_machine/mod.ts";
 import { type ShareReport, Tally, type Timed } from "../../observability/metrics/mod.ts";
-import type { NewsStream } from "../../replica/mod.ts";
-import type { Cluster } from "../../replica/foreign_nodes.ts";
+import type { Cluster, NewsStream } from "../../replica/mod.ts";
 import { AnswerBuffers } from "./response_buffers.ts";
 import { Semaphore } from "../net/semaphore.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type SharedWriting } from "./client_connection.ts";

@@ -5,7 +5,7 @@
  */
 import type { ClientRequest, ClientResponse, ErrorResponse, PackraftError } from "../../../packraft/mod.ts";
 import type { AccessRefusal } from "../../auth/mod.ts";
-import { type Cluster, isSameCluster, nameOfCluster } from "../../replica/foreign_nodes.ts";
+import { type Cluster, isSameCluster, nameOfCluster } from "../../replica/mod.ts";
 import type { ByteStream } from "../platform.ts";
 import { encryptionProblemOf, type Trust, wordsOfProof } from "../net/certificate_policy.ts";
 

@@ -9,15 +9,18 @@ import {
   MAX_MACHINE_NAME_BYTES,
   MAX_VERSION_BYTES,
 } from "../../../packraft/mod.ts";
-import { ConfigError } from "../../config/errors.ts";
+import { ConfigError } from "../../config/mod.ts";
 import { Store } from "../../kv/mod.ts";
 import { ReplicatedState, Sessions } from "../../state_machine/mod.ts";
-import { isReplacing } from "../../replica/force_new_cluster.ts";
-import { DataDirectory } from "../../storage/data_directory.ts";
-import { committedUidOf, surveyDirectory } from "../../storage/directory_scan.ts";
-import { DataDirectoryError } from "../../storage/errors.ts";
-import type { FileSystem } from "../../storage/file_system.ts";
-import { inspectDirectory } from "../../storage/inspect.ts";
+import { isReplacing } from "../../replica/mod.ts";
+import {
+  committedUidOf,
+  DataDirectory,
+  DataDirectoryError,
+  type FileSystem,
+  inspectDirectory,
+  surveyDirectory,
+} from "../../storage/mod.ts";
 import { joinsAnother } from "./fatal_errors.ts";
 import type { NodeOptions } from "../node_options.ts";
 import type { Platform } from "../platform.ts";

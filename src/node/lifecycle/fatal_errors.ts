@@ -4,9 +4,13 @@
  * @module
  */
 import { DraftyError } from "../../../packraft/mod.ts";
-import { type Cluster, nameOfCluster } from "../../replica/foreign_nodes.ts";
-import type { RecoveryReport } from "../../storage/directory_opening.ts";
-import { CorruptLogError, DataDirectoryError, IdentityError } from "../../storage/errors.ts";
+import { type Cluster, nameOfCluster } from "../../replica/mod.ts";
+import {
+  CorruptLogError,
+  DataDirectoryError,
+  IdentityError,
+  type RecoveryReport,
+} from "../../storage/mod.ts";
 import { InternalError } from "../errors.ts";
 import type { NodeEnd, NodeOptions } from "../node_options.ts";
 

@@ -6,7 +6,7 @@
 import { isAnyAddress, isSameAddress, shownAddress } from "../../config/addresses/mod.ts";
 import { MAX_NODE_ID } from "../../config/mod.ts";
 import type { MemberAddress } from "../../raft/mod.ts";
-import type { FileSystem } from "../../storage/file_system.ts";
+import type { FileSystem } from "../../storage/mod.ts";
 import { UnknownNodeError } from "../errors.ts";
 import type { ElsewhereNotice, NodeOptions } from "../node_options.ts";
 

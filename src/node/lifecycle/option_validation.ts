@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ConfigError } from "../../config/errors.ts";
+import { ConfigError } from "../../config/mod.ts";
 import { shownKind } from "../../state_machine/mod.ts";
 
 /** Else `isRejoining: "true"` would count as no, and a node with an old directory would vote. */

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { Limits } from "../../config/limits.ts";
+import type { Limits } from "../../config/mod.ts";
 import { networkOf } from "./addresses.ts";
 import type { Timers } from "../platform.ts";
 import type { TrackedConnection } from "./tracked_connection.ts";

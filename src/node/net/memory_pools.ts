@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { LEAST_MEMORY_BYTES } from "../../config/limits.ts";
+import { LEAST_MEMORY_BYTES } from "../../config/mod.ts";
 import { MAX_SESSION_BYTES } from "../../state_machine/mod.ts";
 
 /** The shares in bytes. Each says what happens when it is full. */

@@ -20,9 +20,9 @@ import {
   type PeerEnvelope,
   type PeerMessage,
 } from "../../../packraft/mod.ts";
-import type { Limits } from "../../config/limits.ts";
+import type { Limits } from "../../config/mod.ts";
 import type { ShareReport } from "../../observability/metrics/mod.ts";
-import { type Cluster, isSameCluster, machineOf, nameOfCluster } from "../../replica/foreign_nodes.ts";
+import { type Cluster, isSameCluster, machineOf, nameOfCluster } from "../../replica/mod.ts";
 import { isFromHere, isLoopback } from "../net/addresses.ts";
 import { type ConnectionCounts, ConnectionTable, numbersFrom } from "../net/connection_table.ts";
 import type { TroubleLog } from "../throttled_log.ts";

@@ -7,8 +7,7 @@
  * @module
  */
 import type { ClientResponse } from "../../../packraft/mod.ts";
-import { notUnderstood } from "../../replica/mod.ts";
-import { startOf } from "../../replica/requests/truncate.ts";
+import { notUnderstood, startOf } from "../../replica/mod.ts";
 import {
   CONSOLE_COMMANDS,
   type ConsoleCommand,

@@ -12,9 +12,8 @@ import {
 } from "../../../packraft/mod.ts";
 import { decodeCommand, isSingleWrite, textOfCommand } from "../../kv/mod.ts";
 import { LoggedCommand } from "../../state_machine/mod.ts";
-import { type Replica } from "../../replica/mod.ts";
+import { type Replica, startOf } from "../../replica/mod.ts";
 import { neededVersionOf, shown } from "../log/message_format.ts";
-import { startOf } from "../../replica/requests/truncate.ts";
 
 /** More entries at once would take long, and nobody would read them. */
 const MAX_ENTRIES = 1_000;

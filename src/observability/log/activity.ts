@@ -14,10 +14,9 @@ import {
   type PeerMessage,
   type TrafficReport,
 } from "../../../packraft/mod.ts";
-import { parseRoleReason } from "../../raft/role_reasons.ts";
-import { type ReplicaEvent } from "../../replica/mod.ts";
+import { parseRoleReason } from "../../raft/mod.ts";
+import { type ReplicaEvent, startOf } from "../../replica/mod.ts";
 import { sentenceOfEvent } from "./message_format.ts";
-import { startOf } from "../../replica/requests/truncate.ts";
 
 type Subject = "heartbeats" | "entries" | "elections" | "snapshots" | "others";
 

@@ -5,8 +5,7 @@
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { lastIndexOf, type Recall } from "../../raft/mod.ts";
-import { formatClockJump } from "../../replica/clock_jumps.ts";
-import { nodeList, type ReplicaEvent } from "../../replica/mod.ts";
+import { formatClockJump, nodeList, type ReplicaEvent } from "../../replica/mod.ts";
 
 const MAX_SHOWN_BYTES = 40;
 

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { DurableStorage } from "../../storage/durable_storage.ts";
-import { ForwardingStorage } from "../../storage/forwarding_storage.ts";
+import { type DurableStorage, ForwardingStorage } from "../../storage/mod.ts";
 import type { Histogram } from "./histogram.ts";
 
 /** The same storage, with the times of its syncs in `syncs`. */

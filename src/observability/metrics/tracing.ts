@@ -16,7 +16,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { lastIndexOf, type NodeId, type Speaker } from "../../raft/mod.ts";
 import type { ReplicaOptions, ReplicaOutput } from "../../replica/mod.ts";
-import type { DurableStorage } from "../../storage/durable_storage.ts";
+import type { DurableStorage } from "../../storage/mod.ts";
 import { MeasuredReplica, type TimedAsker } from "./measured_replica.ts";
 import { StorageWithSync } from "./measured_storage.ts";
 import { kindOf, type NodeMetrics } from "./node_metrics.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Connecting, Platform } from "../../node/platform.ts";
+import type { Connecting, Platform } from "../../node/mod.ts";
 import type { Traffic } from "../../observability/metrics/mod.ts";
 import { DenoFileSystem } from "./fs/deno_file_system.ts";
 import { connectTo, type Open } from "./net/connecting.ts";

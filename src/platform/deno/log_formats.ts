@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LogDetails, LogFields } from "../../observability/log/log.ts";
+import type { LogDetails, LogFields } from "../../observability/mod.ts";
 
 export type LogFormat = "text" | "json";
 

@@ -16,9 +16,10 @@ import {
   type DirectoryLock,
   type FileSystem,
   FileSystemError,
+  LOCK_FILE_NAME,
+  LockNotes,
   type ReadFile,
-} from "../../storage/file_system.ts";
-import { LOCK_FILE_NAME, LockNotes } from "../../storage/lock_file.ts";
+} from "../../storage/mod.ts";
 import {
   type DiskFaultCounts,
   type DiskFaults,

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { SECTOR_BYTES } from "../../storage/file_header.ts";
+import { SECTOR_BYTES } from "../../storage/mod.ts";
 
 /** Whether a fault of this name happens now. */
 export type FaultDice = (fault: "loseSector" | "loseTail" | "tearInsideSector" | "loseNameChange") => boolean;

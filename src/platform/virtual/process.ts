@@ -5,8 +5,8 @@
  *
  * @module
  */
-import type { Connecting, Platform, Proof } from "../../node/platform.ts";
-import type { FileSystem } from "../../storage/file_system.ts";
+import type { Connecting, Platform, Proof } from "../../node/mod.ts";
+import type { FileSystem } from "../../storage/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { LocalClock } from "./local_clock.ts";
 import type { End } from "./network.ts";

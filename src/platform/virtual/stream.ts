@@ -4,8 +4,7 @@
  * @module
  */
 import { ByteArena } from "../../../packraft/mod.ts";
-import type { ByteStream, Proof, StreamUser } from "../../node/platform.ts";
-import { UnreadBytes } from "../../node/net/receive_buffer.ts";
+import { type ByteStream, type Proof, type StreamUser, UnreadBytes } from "../../node/mod.ts";
 import type { Process } from "./process.ts";
 
 /** Memory for what was written: writers use their buffers again. */

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { AcceptFailure, ByteStream, Port } from "../../node/platform.ts";
+import type { AcceptFailure, ByteStream, Port } from "../../node/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { End, Network } from "./network.ts";
 import type { Connect, Process } from "./process.ts";

@@ -5,8 +5,13 @@
  * @module
  */
 import type { ClientRequest, ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../../raft/role_reasons.ts";
-import type { Accepted, RaftEvent, RaftServer, Refused } from "../../raft/mod.ts";
+import {
+  type Accepted,
+  formatRoleReason,
+  type RaftEvent,
+  type RaftServer,
+  type Refused,
+} from "../../raft/mod.ts";
 import type { RequestDesk } from "./request_context.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
 import { buildStatus, findingsOf } from "./status.ts";

@@ -11,8 +11,12 @@
  */
 import type { ReplicatedState } from "../../state_machine/mod.ts";
 import type { LogPosition } from "../../raft/mod.ts";
-import type { DurableStorage, SnapshotInfo, SnapshotWriter } from "../../storage/durable_storage.ts";
-import { StorageBlockedError } from "../../storage/errors.ts";
+import {
+  type DurableStorage,
+  type SnapshotInfo,
+  type SnapshotWriter,
+  StorageBlockedError,
+} from "../../storage/mod.ts";
 
 /** About how much of a snapshot is written and synced at once: a millisecond or two. */
 const SLICE_BYTES = 256 * 1024;

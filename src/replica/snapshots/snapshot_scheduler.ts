@@ -6,9 +6,12 @@
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import type { ReplicatedState } from "../../state_machine/mod.ts";
 import type { LogPosition, NodeId } from "../../raft/mod.ts";
-import type { DurableStorage, SnapshotInfo } from "../../storage/durable_storage.ts";
-import { StorageBlockedError } from "../../storage/errors.ts";
-import { SnapshotDamage } from "../../storage/snapshot/snapshot_reader.ts";
+import {
+  type DurableStorage,
+  SnapshotDamage,
+  type SnapshotInfo,
+  StorageBlockedError,
+} from "../../storage/mod.ts";
 import type { ReplicaEvent } from "../events.ts";
 import { nothingYet, snapshotFailed } from "../requests/responses.ts";
 import { SnapshotTaking } from "./snapshot_builder.ts";

@@ -7,16 +7,17 @@
 import { type InstallSnapshotRequest, PackraftError } from "../../../packraft/mod.ts";
 import { lastAppliedIn } from "../../state_machine/mod.ts";
 import type { ChunkToSend, ChunkToStore, LogPosition, RaftServer, RaftView } from "../../raft/mod.ts";
-import type {
-  DurableStorage,
-  RestorableState,
-  SnapshotInfo,
-  SnapshotReader,
-  SnapshotReceiver,
-} from "../../storage/durable_storage.ts";
-import { BadSnapshotError, StorageBlockedError } from "../../storage/errors.ts";
-import { PAGE_HEADER_BYTES } from "../../storage/snapshot/snapshot_format.ts";
-import { SnapshotDamage } from "../../storage/snapshot/snapshot_reader.ts";
+import {
+  BadSnapshotError,
+  type DurableStorage,
+  PAGE_HEADER_BYTES,
+  type RestorableState,
+  SnapshotDamage,
+  type SnapshotInfo,
+  type SnapshotReader,
+  type SnapshotReceiver,
+  StorageBlockedError,
+} from "../../storage/mod.ts";
 import type { SnapshotWork } from "./snapshot_scheduler.ts";
 import type { ReplicaOutput } from "../options.ts";
 

@@ -7,8 +7,7 @@
  *
  * @module
  */
-import type { Configuration, NodeId } from "../../raft/mod.ts";
-import { isNewer } from "../../raft/membership/configurations.ts";
+import { type Configuration, isNewer, type NodeId } from "../../raft/mod.ts";
 import type { Checker } from "./checker.ts";
 import type { Machine } from "../host.ts";
 

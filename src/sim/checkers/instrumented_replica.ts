@@ -13,7 +13,7 @@ import {
   singlesOf,
 } from "../../../packraft/mod.ts";
 import type { Store } from "../../kv/mod.ts";
-import type { ClientAsker } from "../../node/clients/client_listener.ts";
+import type { ClientAsker } from "../../node/mod.ts";
 import type { NodeId, RaftView, Speaker } from "../../raft/mod.ts";
 import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { AnswerWatch } from "./response_checker.ts";

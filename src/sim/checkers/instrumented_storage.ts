@@ -4,8 +4,12 @@
  * @module
  */
 import type { LogPosition, NodeId, Persist, Recovered } from "../../raft/mod.ts";
-import type { DurableStorage, EntriesRead, SnapshotWriter } from "../../storage/durable_storage.ts";
-import { ForwardingStorage } from "../../storage/forwarding_storage.ts";
+import {
+  type DurableStorage,
+  type EntriesRead,
+  ForwardingStorage,
+  type SnapshotWriter,
+} from "../../storage/mod.ts";
 import type { Checker } from "./checker.ts";
 import type { MutantHooks } from "../mutant.ts";
 

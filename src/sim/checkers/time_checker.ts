@@ -6,9 +6,9 @@
 import { type Entry, timeStampIn } from "../../../packraft/mod.ts";
 import { CLOCK_JITTER_MS, type LoggedTime } from "../../state_machine/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import { formatDuration } from "../../replica/durations.ts";
+import { formatDuration } from "../../replica/mod.ts";
 import { Violation } from "./violation.ts";
-import { BEGINNING_MS, WRONG_BY_MS } from "../../platform/virtual/wall_clock.ts";
+import { BEGINNING_MS, WRONG_BY_MS } from "../../platform/virtual/mod.ts";
 
 interface Told {
   readonly lastApplied: number;

@@ -5,13 +5,10 @@
  * @module
  */
 import { appendPacket, ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
-import { shown } from "../../observability/log/message_format.ts";
-import type { DiskFaults } from "../../platform/virtual/disk.ts";
-import type { NetworkDials } from "../../platform/virtual/network.ts";
-import { Random } from "../../platform/virtual/random.ts";
-import { BEGINNING_MS } from "../../platform/virtual/wall_clock.ts";
+import { shown } from "../../observability/mod.ts";
+import { BEGINNING_MS, type DiskFaults, type NetworkDials, Random } from "../../platform/virtual/mod.ts";
 import type { NodeId, RaftView } from "../../raft/mod.ts";
-import { formatDuration } from "../../replica/durations.ts";
+import { formatDuration } from "../../replica/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { Violation } from "../checkers/violation.ts";
 import { planOf } from "../faults/actions.ts";

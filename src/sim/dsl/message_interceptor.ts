@@ -5,7 +5,7 @@
  * @module
  */
 import { encodePacket, type PeerMessage } from "../../../packraft/mod.ts";
-import type { WriteWatch } from "../../platform/virtual/streams.ts";
+import type { WriteWatch } from "../../platform/virtual/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { packetsIn } from "../workload/raw_client.ts";
 

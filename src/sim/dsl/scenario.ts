@@ -26,8 +26,7 @@
  */
 import { type InvariantName, INVARIANTS } from "../checkers/invariants.ts";
 import type { Mutant } from "../mutant.ts";
-import { CALM_NETWORK } from "../../platform/virtual/network.ts";
-import { Random } from "../../platform/virtual/random.ts";
+import { CALM_NETWORK, Random } from "../../platform/virtual/mod.ts";
 import { logsOf } from "../report/node_logs.ts";
 import {
   type Failure,

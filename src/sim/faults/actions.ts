@@ -5,7 +5,7 @@
  * @module
  */
 import type { NodeId, WishedRole } from "../../raft/mod.ts";
-import { Random } from "../../platform/virtual/random.ts";
+import { Random } from "../../platform/virtual/mod.ts";
 import type { FaultRates, Settings } from "../settings.ts";
 
 const LOST_FILES = {

@@ -5,8 +5,7 @@
  *
  * @module
  */
-import type { EventQueue } from "../../platform/virtual/event_queue.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import type { EventQueue, Random } from "../../platform/virtual/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { ReplicaEvent } from "../../replica/mod.ts";
 import type { Fault } from "./actions.ts";

@@ -16,11 +16,9 @@
  *
  * @module
  */
-import type { SimDisk } from "../../platform/virtual/disk.ts";
-import { imageOf, type SimDirectory } from "../../platform/virtual/disk_names.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import { imageOf, type Random, type SimDirectory, type SimDisk } from "../../platform/virtual/mod.ts";
 import type { Configuration, HardState, NodeId } from "../../raft/mod.ts";
-import { strangerMemoryMs } from "../../replica/foreign_nodes.ts";
+import { strangerMemoryMs } from "../../replica/mod.ts";
 import type { Checker } from "../checkers/checker.ts";
 import type { Soundness } from "../checkers/disk_integrity.ts";
 import { DATA_PATH } from "../host.ts";

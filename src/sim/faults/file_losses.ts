@@ -3,10 +3,8 @@
  *
  * @module
  */
-import type { SimDisk } from "../../platform/virtual/disk.ts";
-import { surveyDirectory } from "../../storage/directory_scan.ts";
-import { LOCK_FILE_NAME } from "../../storage/lock_file.ts";
-import { recoverLog } from "../../storage/wal/recovery.ts";
+import type { SimDisk } from "../../platform/virtual/mod.ts";
+import { LOCK_FILE_NAME, recoverLog, surveyDirectory } from "../../storage/mod.ts";
 import type { Fault, LostFiles } from "./actions.ts";
 import { DATA_PATH } from "../host.ts";
 import { type DirectoriesWorld, setBackUnseen } from "./directories.ts";

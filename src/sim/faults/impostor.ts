@@ -11,13 +11,9 @@ import { Store } from "../../kv/mod.ts";
 import type { Entry, NodeId } from "../../raft/mod.ts";
 import { beginningOf, MEMBERSHIP_CODEC } from "../bootstrap.ts";
 import { Checker } from "../checkers/checker.ts";
-import type { EventQueue } from "../../platform/virtual/event_queue.ts";
+import { type EventQueue, LocalClock, Random, type Streams, WallClock } from "../../platform/virtual/mod.ts";
 import { Machine } from "../host.ts";
 import type { MachineWorld } from "../host_world.ts";
-import { LocalClock } from "../../platform/virtual/local_clock.ts";
-import { WallClock } from "../../platform/virtual/wall_clock.ts";
-import type { Streams } from "../../platform/virtual/streams.ts";
-import { Random } from "../../platform/virtual/random.ts";
 import type { Settings } from "../settings.ts";
 
 const ITS_UID = "0123456789abcdef0123456789abcdef";

@@ -12,7 +12,7 @@ import { addressAt } from "../bootstrap.ts";
 import type { Fault } from "./actions.ts";
 import type { Machine } from "../host.ts";
 import type { Operator } from "./operator.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import type { Random } from "../../platform/virtual/mod.ts";
 import type { Soundness } from "../checkers/disk_integrity.ts";
 
 export type MembershipFault = Extract<

@@ -6,8 +6,7 @@
  */
 import type { ClientRequest, ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import type { MemberChange, NodeId } from "../../raft/mod.ts";
-import type { EventQueue } from "../../platform/virtual/event_queue.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import type { EventQueue, Random } from "../../platform/virtual/mod.ts";
 
 const ATTEMPT_TIMEOUT_MS = 1_000;
 const PAUSE_MS = 50;

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { Random } from "../../platform/virtual/random.ts";
+import { Random } from "../../platform/virtual/mod.ts";
 import { type FaultRates, NO_FAULTS, type SettingsOverride } from "../settings.ts";
 
 type Family = readonly (keyof FaultRates)[];

@@ -10,7 +10,7 @@
  * @module
  */
 import type { Action } from "../faults/actions.ts";
-import { CALM_NETWORK } from "../../platform/virtual/network.ts";
+import { CALM_NETWORK } from "../../platform/virtual/mod.ts";
 import { type RunOptions, type RunResult, runSeed } from "../run.ts";
 import type { Settings } from "../settings.ts";
 

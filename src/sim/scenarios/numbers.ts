@@ -4,7 +4,7 @@
  * @module
  */
 import type { PeerMessage } from "../../../packraft/mod.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import type { Random } from "../../platform/virtual/mod.ts";
 import type { Stage } from "../dsl/context.ts";
 import { scenario } from "../dsl/scenario.ts";
 

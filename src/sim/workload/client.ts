@@ -7,15 +7,21 @@
  * @module
  */
 import { type ClientRequest, type ClientResponse, KEY_VALUE_NAME } from "../../../packraft/mod.ts";
-import { Caller } from "../../client/routing/caller.ts";
-import { RequestProgress } from "../../client/routing/retry_policy.ts";
-import { ClientError, OutcomeUnknownError } from "../../client/errors.ts";
-import type { EventPlatform } from "../../client/transport/event_platform.ts";
-import type { ServerAddress } from "../../client/transport/platform.ts";
-import { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "../../client/session/writes.ts";
-import type { EventQueue } from "../../platform/virtual/event_queue.ts";
-import type { Process } from "../../platform/virtual/process.ts";
-import type { Random } from "../../platform/virtual/random.ts";
+import {
+  Caller,
+  ClientError,
+  DELETE,
+  type EventPlatform,
+  OutcomeUnknownError,
+  PUT,
+  RequestProgress,
+  type ServerAddress,
+  submitTo,
+  Write,
+  type WriteKind,
+  Writer,
+} from "../../client/mod.ts";
+import type { EventQueue, Process, Random } from "../../platform/virtual/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { HistoryRecorder } from "../linearizability/history.ts";
 import type { Mutant } from "../mutant.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { ClientError, OutcomeUnknownError, RpcClient } from "../../client/mod.ts";
-import { Random } from "../../platform/virtual/random.ts";
+import { Random } from "../../platform/virtual/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "../world.ts";

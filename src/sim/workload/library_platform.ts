@@ -4,8 +4,8 @@
  * @module
  */
 import type { ByteStream, ClientPlatform, ServerAddress } from "../../client/mod.ts";
-import type { ByteStream as NodeStream } from "../../node/platform.ts";
-import type { Process } from "../../platform/virtual/process.ts";
+import type { ByteStream as NodeStream } from "../../node/mod.ts";
+import type { Process } from "../../platform/virtual/mod.ts";
 
 export class VirtualClientPlatform implements ClientPlatform {
   readonly process: Process;

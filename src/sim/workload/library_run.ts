@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Random } from "../../platform/virtual/random.ts";
+import { Random } from "../../platform/virtual/mod.ts";
 import { firstPort } from "../bootstrap.ts";
 import { LibraryClient } from "./library_client.ts";
 import {

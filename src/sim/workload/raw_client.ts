@@ -11,9 +11,7 @@ import {
   type Packet,
   PacketReader,
 } from "../../../packraft/mod.ts";
-import type { Process } from "../../platform/virtual/process.ts";
-import type { Stream } from "../../platform/virtual/stream.ts";
-import type { Streams } from "../../platform/virtual/streams.ts";
+import type { Process, Stream, Streams } from "../../platform/virtual/mod.ts";
 
 type Answered = (response: ClientResponse | "refused") => void;
 

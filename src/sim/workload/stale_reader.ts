@@ -6,12 +6,14 @@
  */
 import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { DEFAULT_LIMITS } from "../../config/mod.ts";
-import { AnswerBuffers } from "../../node/clients/response_buffers.ts";
-import { Semaphore } from "../../node/net/semaphore.ts";
-import { ClientConnection } from "../../node/clients/client_connection.ts";
-import { ClientAsker } from "../../node/clients/client_listener.ts";
-import type { ByteStream } from "../../node/platform.ts";
-import { TurnBudget } from "../../node/loop/loop_budget.ts";
+import {
+  AnswerBuffers,
+  type ByteStream,
+  ClientAsker,
+  ClientConnection,
+  Semaphore,
+  TurnBudget,
+} from "../../node/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { MachineWorld } from "../host_world.ts";
 

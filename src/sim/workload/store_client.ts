@@ -21,8 +21,7 @@ import {
 } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { ClientWorld, SimClient } from "./client.ts";
-import type { Random } from "../../platform/virtual/random.ts";
-import { BEGINNING_MS, WRONG_BY_MS } from "../../platform/virtual/wall_clock.ts";
+import { BEGINNING_MS, type Random, WRONG_BY_MS } from "../../platform/virtual/mod.ts";
 import { type StoreJudge, WatchJudge } from "../checkers/store_checker.ts";
 import type { ModelChange } from "../checkers/store_model.ts";
 

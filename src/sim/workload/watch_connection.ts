@@ -10,7 +10,7 @@ import {
   encodePacket,
   PacketReader,
 } from "../../../packraft/mod.ts";
-import type { ByteStream, Platform } from "../../node/platform.ts";
+import type { ByteStream, Platform } from "../../node/mod.ts";
 
 const BUFFER_BYTES = 16 * 1024;
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { crc32 } from "../../../packraft/bytes/crc32.ts";
+import { crc32 } from "../../../packraft/mod.ts";
 import { MAX_PAGE_BYTES } from "../durable_storage.ts";
 import { BadSnapshotError } from "../errors.ts";
 import { beginPageCrc, PAGE_HEADER_BYTES } from "./snapshot_format.ts";

@@ -5,8 +5,8 @@
  *
  * @module
  */
-import { PackraftError } from "../../../packraft/errors.ts";
-import type { LogPosition } from "../../raft/types.ts";
+import { PackraftError } from "../../../packraft/mod.ts";
+import type { LogPosition } from "../../raft/mod.ts";
 import type {
   RestorableState,
   SnapshotInfo,

@@ -20,8 +20,8 @@
  *
  * @module
  */
-import { crc32 } from "../../../packraft/bytes/crc32.ts";
-import type { LogPosition } from "../../raft/types.ts";
+import { crc32 } from "../../../packraft/mod.ts";
+import type { LogPosition } from "../../raft/mod.ts";
 import {
   type DecodedHeader,
   decodeFileHeader,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { crc32 } from "../../../packraft/bytes/crc32.ts";
+import { crc32 } from "../../../packraft/mod.ts";
 import type { DiskGuard } from "../disk_guard.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotReader } from "../durable_storage.ts";
 import { BadSnapshotError } from "../errors.ts";

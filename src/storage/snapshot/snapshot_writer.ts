@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { ByteWriter } from "../../../packraft/bytes/byte_writer.ts";
-import { crc32 } from "../../../packraft/bytes/crc32.ts";
-import type { LogPosition } from "../../raft/types.ts";
+import { ByteWriter, crc32 } from "../../../packraft/mod.ts";
+import type { LogPosition } from "../../raft/mod.ts";
 import { MAX_PAGE_BYTES, type SnapshotInfo, type SnapshotWriter } from "../durable_storage.ts";
 import type { FileOwner } from "../file_header.ts";
 import { beginPageCrc, encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";

@@ -10,9 +10,8 @@
  *
  * @module
  */
-import { ByteReader } from "../../../packraft/bytes/byte_reader.ts";
-import { ENTRY, type Entry } from "../../../packraft/messages/records.ts";
-import { lastIndexOf } from "../../raft/log/entry_span.ts";
+import { ByteReader, ENTRY, type Entry } from "../../../packraft/mod.ts";
+import { lastIndexOf } from "../../raft/mod.ts";
 import type { EntriesRead } from "../durable_storage.ts";
 import { type FileSystem, FileSystemError } from "../file_system.ts";
 import { RECORD_TYPE, recordBytes, type RecordFormat } from "./log_format.ts";

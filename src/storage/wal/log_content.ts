@@ -4,11 +4,8 @@
  *
  * @module
  */
-import { ByteReader } from "../../../packraft/bytes/byte_reader.ts";
-import { PackraftError } from "../../../packraft/errors.ts";
-import { ENTRY, type Entry } from "../../../packraft/messages/records.ts";
-import { lastIndexAfter, lastIndexOf } from "../../raft/log/entry_span.ts";
-import type { Doubt, HardState, LogPosition } from "../../raft/types.ts";
+import { ByteReader, ENTRY, type Entry, PackraftError } from "../../../packraft/mod.ts";
+import { type Doubt, type HardState, lastIndexAfter, lastIndexOf, type LogPosition } from "../../raft/mod.ts";
 import { DOUBT_KIND, type Mark, RECORD_TYPE } from "./log_format.ts";
 
 /** A record as a reader may want to see it. */

@@ -39,11 +39,15 @@
  *
  * @module
  */
-import { ByteWriter } from "../../../packraft/bytes/byte_writer.ts";
-import { crc32 } from "../../../packraft/bytes/crc32.ts";
-import { MAX_ENTRY_DATA_BYTES, MAX_HEADERS_BYTES } from "../../../packraft/limits.ts";
-import { ENTRY, type Entry } from "../../../packraft/messages/records.ts";
-import type { HardState } from "../../raft/types.ts";
+import {
+  ByteWriter,
+  crc32,
+  ENTRY,
+  type Entry,
+  MAX_ENTRY_DATA_BYTES,
+  MAX_HEADERS_BYTES,
+} from "../../../packraft/mod.ts";
+import type { HardState } from "../../raft/mod.ts";
 import { DIRECTORY_ID_BYTES, SECTOR_BYTES, writeU64 } from "../file_header.ts";
 
 /** Where in a sector its whitened bytes start: too far from both ends to be a header or an end mark. */

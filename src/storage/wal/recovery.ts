@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { Entry, HardState, LogPosition } from "../../raft/types.ts";
+import type { Entry, HardState, LogPosition } from "../../raft/mod.ts";
 import { type ChainedSegment, findChain } from "./segment_chain.ts";
 import type { SegmentFile } from "../directory_scan.ts";
 import { EntryPlaces } from "./entry_offsets.ts";

@@ -40,7 +40,7 @@
  *
  * @module
  */
-import type { Entry } from "../../raft/types.ts";
+import type { Entry } from "../../raft/mod.ts";
 import { FILE_HEADER_BYTES, SECTOR_BYTES } from "../file_header.ts";
 import type { LogContent } from "./log_content.ts";
 import {

@@ -9,9 +9,8 @@
  *
  * @module
  */
-import { ByteWriter } from "../../../packraft/bytes/byte_writer.ts";
-import { lastIndexOf } from "../../raft/log/entry_span.ts";
-import type { HardState, LogPosition, Persist } from "../../raft/types.ts";
+import { ByteWriter } from "../../../packraft/mod.ts";
+import { type HardState, lastIndexOf, type LogPosition, type Persist } from "../../raft/mod.ts";
 import { appendAll, type DiskGuard } from "../disk_guard.ts";
 import type { EntriesRead } from "../durable_storage.ts";
 import { EntryPlaces } from "./entry_offsets.ts";

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { EncodedValue, ExpiryOptions } from "../../../client/mod.ts";
-import { LAST_DATE_MS } from "../../../client/store/entry.ts";
-import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/v8_tags.ts";
+import { type EncodedValue, type ExpiryOptions, LAST_DATE_MS } from "../../../client/mod.ts";
+import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 

@@ -15,9 +15,14 @@ import {
   versionOf,
   versionstampOf,
 } from "../../../../packraft/mod.ts";
-import { ClientError, RequestError } from "../../../client/mod.ts";
-import { checkedDatabase, encodedValue, keyBytes } from "../../../client/store/keys.ts";
-import { refusedBy } from "../../../client/store/rejections.ts";
+import {
+  checkedDatabase,
+  ClientError,
+  encodedValue,
+  keyBytes,
+  refusedBy,
+  RequestError,
+} from "../../../client/mod.ts";
 import { counted } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { denoKvPairs, type ImportedPair, isSqliteFile, readDenoKvVersion } from "./deno_kv_file.ts";

@@ -12,8 +12,7 @@ import {
   WORKS,
   WRITES_PER_CLIENT,
 } from "./load/mod.ts";
-import { MAX_VALUE_BYTES as MAX_KV_VALUE_BYTES } from "../../../client/deno_kv/limits.ts";
-import type { ServerAddress } from "../../../client/mod.ts";
+import { MAX_VALUE_BYTES as MAX_KV_VALUE_BYTES, type ServerAddress } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { addressPlatform } from "../client/client_tls.ts";
 import { type Credentials, credentialsOf } from "../client/credentials.ts";

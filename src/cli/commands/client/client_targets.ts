@@ -20,7 +20,7 @@ import {
 import type { Arguments } from "../../arguments.ts";
 import type { ActionContext } from "./client_context.ts";
 import { addressPlatform, clientPlatform } from "./client_tls.ts";
-import type { Target } from "../../../diagnostics/explain/cluster_reports.ts";
+import type { Target } from "../../../diagnostics/mod.ts";
 import { credentialsOf } from "./credentials.ts";
 import { UsageError } from "../../errors.ts";
 import { durationMs, guidBytes, serverAddress } from "../../values.ts";

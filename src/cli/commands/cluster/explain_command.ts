@@ -7,11 +7,12 @@ import { nameOf } from "../../../client/mod.ts";
 import {
   type ClusterReports,
   clusterReports,
+  explainCluster,
+  explainNode,
+  isRejection,
   MAX_WAIT_MS,
-} from "../../../diagnostics/explain/cluster_reports.ts";
-import { explainCluster, explainNode } from "../../../diagnostics/explain/explanation.ts";
-import { statusesOf } from "../../../diagnostics/explain/node_status.ts";
-import { isRejection } from "../../../diagnostics/explain/unreachable_reason.ts";
+  statusesOf,
+} from "../../../diagnostics/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { targetsOf } from "../client/client_targets.ts";

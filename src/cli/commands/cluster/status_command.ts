@@ -4,16 +4,18 @@
  * @module
  */
 import { nameOf } from "../../../client/mod.ts";
-import { MAX_WAIT_MS } from "../../../diagnostics/explain/cluster_reports.ts";
-import { clusterStatuses, type NodeStatus, statusOf } from "../../../diagnostics/explain/node_status.ts";
-import { duration } from "../../../diagnostics/explain/phrases.ts";
 import {
+  clusterStatuses,
+  MAX_WAIT_MS,
+  type NodeStatus,
+  OBSTACLE_WORDS,
   REJECTION_LABELS,
   remedyOf,
   silenceAt,
   SILENCES,
-} from "../../../diagnostics/explain/unreachable_reason.ts";
-import { OBSTACLE_WORDS } from "../../../diagnostics/explain/write_blocks.ts";
+  statusOf,
+} from "../../../diagnostics/mod.ts";
+import { duration } from "../../../diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";

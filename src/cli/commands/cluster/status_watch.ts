@@ -4,8 +4,7 @@
  *
  * @module
  */
-import { pause } from "../../../client/store/pause.ts";
-import { runtimePlatform } from "../../../client/mod.ts";
+import { pause, runtimePlatform } from "../../../client/mod.ts";
 import { ClusterWatcher, type Picture } from "../../../diagnostics/overview/mod.ts";
 import { type NodeOrder, pictureLines } from "./cluster_diagram.ts";
 import type { ActionContext } from "../client/client_context.ts";

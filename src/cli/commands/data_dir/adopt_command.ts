@@ -6,9 +6,8 @@
 import { DenoFileSystem } from "../../../platform/deno/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { OpaqueState, type ReplicatedState } from "../../../state_machine/mod.ts";
-import { readSurvivor } from "../../../replica/force_new_cluster.ts";
-import { adoptDirectory } from "../../../storage/adoption.ts";
-import { otherMachineIn } from "../../../storage/directory_scan.ts";
+import { readSurvivor } from "../../../replica/mod.ts";
+import { adoptDirectory, otherMachineIn } from "../../../storage/mod.ts";
 import { onDirectory } from "./data_directory_argument.ts";
 import { summaryOf } from "./directory_summary.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";

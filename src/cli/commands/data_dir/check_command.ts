@@ -5,8 +5,7 @@
  * @module
  */
 import { counted } from "../../../diagnostics/explain/phrases.ts";
-import { describeDamage } from "../../../storage/errors.ts";
-import { inspectDirectory, type Inspection } from "../../../storage/inspect.ts";
+import { describeDamage, inspectDirectory, type Inspection } from "../../../storage/mod.ts";
 import { onDirectory } from "./data_directory_argument.ts";
 import { extentOf } from "./directory_summary.ts";
 import { EXIT_CODES } from "../../errors.ts";

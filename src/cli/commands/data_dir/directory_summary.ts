@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { Survivor } from "../../../replica/force_new_cluster.ts";
-import { describeDamage } from "../../../storage/errors.ts";
-import type { Inspection } from "../../../storage/inspect.ts";
+import type { Survivor } from "../../../replica/mod.ts";
+import { describeDamage, type Inspection } from "../../../storage/mod.ts";
 import { counted, duration } from "../../../diagnostics/explain/phrases.ts";
 import { sizeOf } from "../../formats/render.ts";
 

@@ -12,7 +12,7 @@ import {
   type InspectedRecord,
   type InspectedSegment,
   type Inspection,
-} from "../../../storage/inspect.ts";
+} from "../../../storage/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { onDirectory } from "./data_directory_argument.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";

@@ -12,9 +12,8 @@ import {
   replaceDirectory,
   requireEntries,
   type Survivor,
-} from "../../../replica/force_new_cluster.ts";
-import { otherMachineIn } from "../../../storage/directory_scan.ts";
-import { DataDirectoryError, IdentityError } from "../../../storage/errors.ts";
+} from "../../../replica/mod.ts";
+import { DataDirectoryError, IdentityError, otherMachineIn } from "../../../storage/mod.ts";
 import { FileSystemError } from "../../../storage/file_system.ts";
 import { onDirectory } from "./data_directory_argument.ts";
 import { summaryOf } from "./directory_summary.ts";

@@ -6,9 +6,8 @@
  *
  * @module
  */
-import { RpcClient, runtimePlatform } from "../../../client/mod.ts";
-import { pause } from "../../../client/store/pause.ts";
-import type { LogRecord } from "../../../platform/deno/log_formats.ts";
+import { pause, RpcClient, runtimePlatform } from "../../../client/mod.ts";
+import type { LogRecord } from "../../../platform/deno/mod.ts";
 import { CommandError, EXIT_CODES } from "../../errors.ts";
 import { shownOn } from "../../terminal/word_wrap.ts";
 import type { CliIo } from "../../terminal/io.ts";

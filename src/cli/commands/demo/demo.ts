@@ -8,12 +8,11 @@
  */
 import { RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
-import { UsageError } from "../../errors.ts";
+import { CommandError, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { inLocalCluster, type LocalCluster } from "./local_cluster.ts";
 import { typedCommand } from "../../self.ts";
-import { type NodeStatus, statusOf } from "../../../diagnostics/explain/node_status.ts";
-import { CommandError } from "../../errors.ts";
+import { type NodeStatus, statusOf } from "../../../diagnostics/mod.ts";
 import { statusTable } from "../cluster/status_command.ts";
 
 /** A step had a wrong result. */

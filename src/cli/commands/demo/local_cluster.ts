@@ -5,8 +5,7 @@
  */
 import type { ServerAddress } from "../../../client/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../../config/mod.ts";
-import { formatLogRecord, type LogRecord, parseLogLine } from "../../../platform/deno/log_formats.ts";
-import { freePorts } from "../../../platform/deno/net/free_ports.ts";
+import { formatLogRecord, freePorts, type LogRecord, parseLogLine } from "../../../platform/deno/mod.ts";
 import { linesOf } from "../../terminal/lines.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
 

@@ -5,23 +5,30 @@
  */
 import {
   campaign,
+  columnsOf,
+  exhibitOf,
+  type Failure,
   hunt,
+  type Lesson,
   type MutantVerdict,
   type Outcome,
+  runMutant,
   type Runner,
+  type RunOptions,
+  type RunResult,
+  runSeed,
+  runWithLibrary,
+  type Scenario,
+  sentencesOfTrace,
+  shrinking,
+  type Shrunk,
+  stormOf,
+  storyOf,
   Tally,
-} from "../../../sim/campaign.ts";
-import type { Scenario } from "../../../sim/dsl/scenario.ts";
-import { stormOf } from "../../../sim/faults/storm.ts";
-import { exhibitOf } from "../../../sim/mutants/known_bugs.ts";
+  titleOf,
+} from "../../../sim/mod.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
-import { runMutant } from "../../../sim/mutants/run.ts";
-import { columnsOf } from "../../../sim/report/columns.ts";
-import { type Lesson, sentencesOfTrace, storyOf, titleOf } from "../../../sim/report/report.ts";
-import { shrinking, type Shrunk } from "../../../sim/report/shrink.ts";
-import { type Failure, type RunOptions, type RunResult, runSeed } from "../../../sim/run.ts";
 import { runScenario, scenarioNamed, SCENARIOS } from "../../../sim/scenarios/mod.ts";
-import { runWithLibrary } from "../../../sim/workload/library_run.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

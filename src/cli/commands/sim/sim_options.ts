@@ -3,11 +3,9 @@
  *
  * @module
  */
-import { exhibitOf } from "../../../sim/mutants/known_bugs.ts";
+import { exhibitOf, type Mutant, type Scenario } from "../../../sim/mod.ts";
 import { MUTANTS } from "../../../sim/mutants/mod.ts";
-import type { Mutant } from "../../../sim/mutant.ts";
 import { scenarioNamed, SCENARIOS } from "../../../sim/scenarios/mod.ts";
-import type { Scenario } from "../../../sim/dsl/scenario.ts";
 import type { Arguments } from "../../arguments.ts";
 import { suggestion, UsageError } from "../../errors.ts";
 import { wholeNumber } from "../../values.ts";

@@ -4,8 +4,7 @@
  * @module
  */
 import Table from "cli-table3";
-import type { FailedSeed, MutantVerdict, Tally } from "../../../sim/campaign.ts";
-import { titleOf } from "../../../sim/report/report.ts";
+import { type FailedSeed, type MutantVerdict, type Tally, titleOf } from "../../../sim/mod.ts";
 import { snakeCase } from "../../formats/json.ts";
 
 /** How many failed seeds are listed at most. */

@@ -3,17 +3,19 @@
  *
  * @module
  */
-import { crc32 } from "../../../../packraft/bytes/crc32.ts";
+import { crc32 } from "../../../../packraft/mod.ts";
 import {
   type AppendFile,
+  decodeLockText,
   type DirectoryLock,
   type FileSystem,
   FileSystemError,
   type FileSystemErrorCode,
+  LOCK_FILE_NAME,
+  LockNotes,
   type ReadFile,
   type Removal,
-} from "../../../storage/file_system.ts";
-import { decodeLockText, LOCK_FILE_NAME, LockNotes } from "../../../storage/lock_file.ts";
+} from "../../../storage/mod.ts";
 import { GarbageFiles } from "./garbage_files.ts";
 
 const FILE_MODE = 0o600;

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream } from "../../../node/platform.ts";
+import type { ByteStream } from "../../../node/mod.ts";
 import type { HostNames } from "./host_names.ts";
 import { closeQuietly, SocketStream } from "./socket_stream.ts";
 

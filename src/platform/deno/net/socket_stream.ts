@@ -4,7 +4,7 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream, StreamUser } from "../../../node/platform.ts";
+import type { ByteStream, StreamUser } from "../../../node/mod.ts";
 
 export class SocketStream implements ByteStream {
   readonly remoteHost: string;

@@ -5,8 +5,7 @@
  */
 import type { Socket } from "node:net";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream, Proof, StreamUser } from "../../../node/platform.ts";
-import { UnreadBytes } from "../../../node/net/receive_buffer.ts";
+import { type ByteStream, type Proof, type StreamUser, UnreadBytes } from "../../../node/mod.ts";
 import { setTlsReading } from "../workarounds/node_sockets.ts";
 
 /** A longer write is made in parts, so that a slow reader does not count as stalled. */

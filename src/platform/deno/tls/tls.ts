@@ -20,8 +20,7 @@ import {
   isIssuedBy,
   nameInCertificate,
 } from "../../../../packraft/mod.ts";
-import { NO_CERTIFICATE } from "../../../node/net/certificate_policy.ts";
-import type { ByteStream, Proof } from "../../../node/platform.ts";
+import { type ByteStream, NO_CERTIFICATE, type Proof } from "../../../node/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
 import { certificatesIn, type Credentials, lastEndMsOf } from "./credentials.ts";

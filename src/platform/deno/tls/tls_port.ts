@@ -8,7 +8,7 @@
 import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { AcceptFailure, ByteStream, Proof } from "../../../node/platform.ts";
+import type { AcceptFailure, ByteStream, Proof } from "../../../node/mod.ts";
 import { acceptAll } from "../net/accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "../net/listen.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Histogram } from "../../../../observability/metrics/histogram.ts";
+import { Histogram } from "../../../../observability/metrics/mod.ts";
 
 const BUCKETS_PER_DOUBLING = 256;
 const MIN_MS = 2 ** -10;

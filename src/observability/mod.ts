@@ -1,0 +1,13 @@
+/**
+ * Logging. Metrics and the console have their own entry points.
+ *
+ * @module
+ */
+export { type LogDetails, type LogFields, namedEvent } from "./log/log.ts";
+export {
+  sentenceOfEvent,
+  sentenceOfPeerMessage,
+  sentenceOfRequest,
+  sentenceOfResponse,
+  shown,
+} from "./log/message_format.ts";

@@ -1,0 +1,45 @@
+/**
+ * Durable storage: the data directory, the write-ahead log and snapshots.
+ *
+ * @module
+ */
+export { adoptDirectory } from "./adoption.ts";
+export { committedUidOf, otherMachineIn, type Survey, surveyDirectory } from "./directory_scan.ts";
+export {
+  BadSnapshotError,
+  CorruptLogError,
+  DataDirectoryError,
+  describeDamage,
+  IdentityError,
+  StorageBlockedError,
+  StorageError,
+  type StorageErrorCode,
+  type StorageIoError,
+} from "./errors.ts";
+export { inspectDirectory, type InspectedRecord, type InspectedSegment, type Inspection } from "./inspect.ts";
+export { DataDirectory, directoryErrorOf, refuseLinkAsLock } from "./data_directory.ts";
+export {
+  type AppendFile,
+  type DirectoryLock,
+  type FileSystem,
+  FileSystemError,
+  type FileSystemErrorCode,
+  type ReadFile,
+  type Removal,
+} from "./file_system.ts";
+export type { RecoveryReport } from "./directory_opening.ts";
+export type {
+  DurableStorage,
+  EntriesRead,
+  RestorableState,
+  SnapshotInfo,
+  SnapshotReader,
+  SnapshotReceiver,
+  SnapshotWriter,
+} from "./durable_storage.ts";
+export { ForwardingStorage } from "./forwarding_storage.ts";
+export { decodeLockText, LOCK_FILE_NAME, LockNotes } from "./lock_file.ts";
+export { SECTOR_BYTES } from "./file_header.ts";
+export { NO_POSITION, recoverLog } from "./wal/recovery.ts";
+export { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
+export { PAGE_HEADER_BYTES } from "./snapshot/snapshot_format.ts";
